@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+
+	"peregrine/internal/base/fields"
 )
 
 // A voter that returns with an older state can make its group commit other entries in place of committed ones, if Liveness
@@ -20,7 +22,7 @@ const lostDiverged = 1
 // contradicts its state.
 func (r *Replica) Diverge(why string) {
 	if r.running() {
-		r.write(appendNumbers(r.beginRecord(recordLost), lostDiverged), nil)
+		r.write(fields.Append(r.beginRecord(recordLost), lostDiverged), nil)
 		r.stop(fmt.Errorf("%w: %s", ErrDiverged, why))
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"peregrine/internal/base/fields"
 )
 
 // saved returns the byte strings of one kind in testdata/version1.txt. Every later version must read them.
@@ -153,7 +155,7 @@ func FuzzFrames(f *testing.F) {
 		b.entries = []*pb.Entry{newEntry(3, 2, b.flag, []byte("x"))}
 		f.Add(appendMessage(appendFrameHead(nil, frameMessages, 1), 1, &b))
 	}
-	f.Add(appendNumbers(appendFrameHead(nil, frameHeartbeat, 1), 1, 0, 0, 0, 1, 0))
+	f.Add(fields.Append(appendFrameHead(nil, frameHeartbeat, 1), 1, 0, 0, 0, 1, 0))
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		c := newTrio(lenient{t}, 2)
 		for i, m := range c.members[:2] {

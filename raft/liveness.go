@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"peregrine/internal/base/fields"
 )
 
 // Liveness exchanges one heartbeat with each other server, for all shards and groups. One goroutine owns it. That
@@ -174,11 +176,11 @@ func (l *Liveness) Receive(now time.Duration, from ServerID, frame []byte) error
 	if err != nil {
 		return err
 	}
-	h := heartbeat{r.counter(), r.number(), r.number(), r.flag(), r.number(), r.number(), 0, 0}
-	if !r.done() {
-		h.stamp, h.echo = r.number(), r.number()
+	h := heartbeat{r.counter(), r.Number(), r.Number(), r.Flag(), r.Number(), r.Number(), 0, 0}
+	if !r.Done() {
+		h.stamp, h.echo = r.Number(), r.Number()
 	}
-	if !r.done() || run == 0 || h.start == 0 {
+	if !r.Done() || run == 0 || h.start == 0 {
 		return fmt.Errorf("%w: heartbeat", ErrMalformed)
 	}
 	i, found := l.find(from)
@@ -283,8 +285,8 @@ func (l *Liveness) beat(now time.Duration, c *peerLiveness) {
 		echo = c.stamp + uint64((now - c.stampAt).Microseconds())
 	}
 	c.due = false
-	l.frame = appendNumbers(appendFrameHead(l.frame[:0], frameHeartbeat, own.Run),
-		own.Start, own.Position, l.position, bit(l.stuck || l.err != nil), hears, c.refused, uint64(max(now, 0).Microseconds()), echo)
+	l.frame = fields.Append(appendFrameHead(l.frame[:0], frameHeartbeat, own.Run),
+		own.Start, own.Position, l.position, fields.Bit(l.stuck || l.err != nil), hears, c.refused, uint64(max(now, 0).Microseconds()), echo)
 	l.options.Transport.Send(c.state.Server, LaneControl, l.frame)
 }
 

@@ -3,6 +3,8 @@ package raft
 import (
 	"testing"
 	"time"
+
+	"peregrine/internal/base/fields"
 )
 
 // listener is a Liveness whose two peers are played by the test.
@@ -33,7 +35,7 @@ func newListener(t *testing.T) *listener {
 func (l *listener) run(d time.Duration, peers ...ServerID) {
 	for end := l.now + d; l.now < end; l.now += defaultHeartbeat {
 		for _, p := range peers {
-			if err := l.Receive(l.now, p, appendNumbers(appendFrameHead(nil, frameHeartbeat, 7), 1, 0, 0, 0, 1, 0)); err != nil {
+			if err := l.Receive(l.now, p, fields.Append(appendFrameHead(nil, frameHeartbeat, 7), 1, 0, 0, 0, 1, 0)); err != nil {
 				l.t.Fatal(err)
 			}
 		}

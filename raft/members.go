@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
+
+	"peregrine/internal/base/fields"
 )
 
 // Members are the replicas of a group. Each list is sorted.
@@ -284,19 +286,19 @@ func convert[To, From ~uint64](list []From) (result []To) {
 // appendMembers appends voters, outgoing voters and learners. Shape of each list, in uvarints: count | ids.
 func appendMembers(dst []byte, m Members) []byte {
 	for _, list := range [][]ReplicaID{m.Voters, m.Outgoing, m.Learners} {
-		dst = appendNumbers(appendNumbers(dst, uint64(len(list))), convert[uint64](list)...)
+		dst = fields.Append(fields.Append(dst, uint64(len(list))), convert[uint64](list)...)
 	}
 	return dst
 }
 
 func (r *reader) members() (m Members) {
 	for _, list := range []*[]ReplicaID{&m.Voters, &m.Outgoing, &m.Learners} {
-		for range r.upTo(membersMax) {
+		for range r.UpTo(membersMax) {
 			*list = append(*list, r.replica())
 		}
 	}
 	if !m.valid() {
-		r.fail()
+		r.Fail()
 	}
 	return m
 }

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"peregrine/internal/base/fields"
 )
 
 // A record begins with its type and its serial number. The records of a replica are numbered without gaps, so a
@@ -32,7 +34,7 @@ const (
 
 func (r *Replica) beginRecord(recordType uint64) []byte {
 	r.serial++
-	return appendNumbers(r.shard.head[:0], recordType, r.serial)
+	return fields.Append(r.shard.head[:0], recordType, r.serial)
 }
 
 func (r *Replica) write(head, body []byte) {
@@ -48,14 +50,14 @@ func (r *Replica) writeFirst() {
 }
 
 func (r *Replica) writeVote() {
-	r.write(appendNumbers(r.beginRecord(recordVote), uint64(r.term), uint64(r.vote)), nil)
+	r.write(fields.Append(r.beginRecord(recordVote), uint64(r.term), uint64(r.vote)), nil)
 }
 
 // writeEntry also stores the commit index, which has no record of its own: that would cost a second fsync for each
 // proposal. The index stops at the entry, because a crash may lose the next record.
 func (r *Replica) writeEntry(e *pb.Entry) {
 	index := e.GetIndex()
-	r.write(appendNumbers(r.beginRecord(recordEntry), index, e.GetTerm(), bit(isChange(e)),
+	r.write(fields.Append(r.beginRecord(recordEntry), index, e.GetTerm(), fields.Bit(isChange(e)),
 		index-min(index, uint64(r.commit)), index-uint64(r.tail.base.index)), e.Data)
 	r.shard.replay.set(r, r.tail.own.bytes())
 }
@@ -66,29 +68,29 @@ func (r *Replica) writeLost() { r.write(r.beginRecord(recordLost), nil) }
 // last serial number, so its own loss does no harm. A recovery that lacks that number reads it as a loss.
 func (r *Replica) Vouch() {
 	if r.running() && r.serial > 0 && r.applyState != installing {
-		r.write(appendNumbers(r.shard.head[:0], recordLost, r.serial), nil)
+		r.write(fields.Append(r.shard.head[:0], recordLost, r.serial), nil)
 	}
 }
 
 func (r *Replica) appendState(dst []byte) []byte {
 	at := r.appliedPosition()
-	dst = appendNumbers(dst, stateVersion, uint64(r.group), uint64(r.id), r.serial, uint64(r.term), uint64(r.vote), uint64(r.commit),
+	dst = fields.Append(dst, stateVersion, uint64(r.group), uint64(r.id), r.serial, uint64(r.term), uint64(r.vote), uint64(r.commit),
 		uint64(at.index), uint64(at.term))
 	return appendEntries(appendMembers(dst, r.members), r.tail.between(at.index, r.tail.last()))
 }
 
 // readState starts a recovery from a checkpoint or a first record.
 func (rec *Recovery) readState(r *reader) error {
-	if version := r.number(); !r.bad && version != stateVersion {
+	if version := r.Number(); !r.Failed() && version != stateVersion {
 		return fmt.Errorf("%w: stored state of version %d", ErrVersion, version)
 	}
-	rec.group = GroupID(r.number())
+	rec.group = GroupID(r.Number())
 	rec.id = r.replica()
 	rec.serial = r.counter()
 	rec.term = Term(r.counter())
 	rec.vote = r.replica()
 	rec.commit = Index(r.counter())
-	at := position{Index(r.upTo(uint64(rec.commit))), Term(r.upTo(uint64(rec.term)))}
+	at := position{Index(r.UpTo(uint64(rec.commit))), Term(r.UpTo(uint64(rec.term)))}
 	rec.members = r.members()
 	rec.tail.reset(at)
 	for _, e := range r.entries(at, rec.term, math.MaxInt) {
@@ -96,7 +98,7 @@ func (rec *Recovery) readState(r *reader) error {
 		rec.tail.put(e)
 	}
 	empty := at.index == 0
-	if !r.done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.tail.last() || empty != (at.term == 0) ||
+	if !r.Done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.tail.last() || empty != (at.term == 0) ||
 		empty != (len(rec.members.Voters) == 0) {
 		return damaged("its stored state")
 	}
@@ -107,7 +109,7 @@ func (rec *Recovery) readState(r *reader) error {
 func (rec *Recovery) readVote(r *reader) error {
 	term := Term(r.counter())
 	vote := r.replica()
-	if !r.done() || term < rec.term {
+	if !r.Done() || term < rec.term {
 		return damaged("the record of a vote")
 	}
 	rec.term = term
@@ -117,15 +119,15 @@ func (rec *Recovery) readVote(r *reader) error {
 
 func (rec *Recovery) readEntry(r *reader) error {
 	t := &rec.tail
-	index := Index(r.upTo(uint64(t.last()) + 1))
-	term := Term(r.upTo(uint64(rec.term)))
-	change := r.flag()
-	commit := index - Index(r.upTo(uint64(index)))
-	base := index - Index(r.upTo(uint64(index)))
-	if r.bad || index <= rec.commit || term < max(t.term(index-1), 1) || len(r.rest) > EntryBytesMax {
+	index := Index(r.UpTo(uint64(t.last()) + 1))
+	term := Term(r.UpTo(uint64(rec.term)))
+	change := r.Flag()
+	commit := index - Index(r.UpTo(uint64(index)))
+	base := index - Index(r.UpTo(uint64(index)))
+	if r.Failed() || index <= rec.commit || term < max(t.term(index-1), 1) || len(r.Rest) > EntryBytesMax {
 		return damaged("the record of an entry")
 	}
-	t.put(newEntry(index, term, change, r.rest))
+	t.put(newEntry(index, term, change, r.Rest))
 	rec.commit, rec.floor = max(rec.commit, commit), base
 	return nil
 }

@@ -40,7 +40,7 @@ func NewReload(checkpoint []byte, upTo Index, apply func(Entry)) *Recovery {
 func newRecovery(rec *Recovery, checkpoint []byte) *Recovery {
 	rec.tail.total = &rec.usage
 	if checkpoint != nil {
-		rec.err = rec.readState(&reader{rest: checkpoint})
+		rec.err = rec.readState(&reader{Rest: checkpoint})
 	}
 	return rec
 }
@@ -49,22 +49,22 @@ func newRecovery(rec *Recovery, checkpoint []byte) *Recovery {
 // Finish reports errors.
 func (rec *Recovery) Record(record []byte) {
 	if rec.err == nil {
-		rec.err = rec.read(&reader{rest: record})
+		rec.err = rec.read(&reader{Rest: record})
 	}
 	if rec.err == nil {
 		rec.err = rec.applyTo(rec.commit)
 	}
 	if rec.gaps.report != nil && errors.Is(rec.err, ErrLostState) {
-		rec.readBehindGap(&reader{rest: record})
+		rec.readBehindGap(&reader{Rest: record})
 	}
 }
 
 // Replaces reports whether Record would ignore a record, because the checkpoint replaces it. The head that Log.Append has
 // received is enough for both.
 func (rec *Recovery) Replaces(head []byte) bool {
-	r := reader{rest: head}
-	r.number()
-	return r.counter() <= rec.serial && !r.bad && !rec.gaps.passed
+	r := reader{Rest: head}
+	r.Number()
+	return r.counter() <= rec.serial && !r.Failed() && !rec.gaps.passed
 }
 
 // Damage reports a damaged range of the log at this place between the records. The caller leaves out ranges that end
@@ -73,9 +73,9 @@ func (rec *Recovery) Replaces(head []byte) bool {
 func (rec *Recovery) Damage() { rec.doubt = true }
 
 func (rec *Recovery) read(r *reader) error {
-	recordType, serial := r.number(), r.counter()
+	recordType, serial := r.Number(), r.counter()
 	switch {
-	case r.bad:
+	case r.Failed():
 		return damaged("the head of a record")
 	case recordType < recordFirst || recordType > recordLost:
 		return fmt.Errorf("%w: record of type %d", ErrVersion, recordType)
@@ -98,7 +98,7 @@ func (rec *Recovery) read(r *reader) error {
 	case recordEntry:
 		return rec.readEntry(r)
 	case recordLost:
-		if r.number() == lostDiverged {
+		if r.Number() == lostDiverged {
 			return fmt.Errorf("%w: an earlier run has noticed that", ErrDiverged)
 		}
 		return fmt.Errorf("%w: an earlier run has noticed that", ErrLostState)

@@ -3,6 +3,8 @@ package raft
 import (
 	"bytes"
 	"slices"
+
+	"peregrine/internal/base/fields"
 )
 
 // A replica whose log has lost records never takes part in its group again. But its later entries may be the last copies of
@@ -32,7 +34,7 @@ func (rec *Recovery) Applied() (Index, Term) {
 func (rec *Recovery) readBehindGap(r *reader) {
 	g := &rec.gaps
 	t := &rec.tail
-	recordType, serial := r.number(), r.counter()
+	recordType, serial := r.Number(), r.counter()
 	if recordType == recordLost || (!g.passed && serial <= rec.serial) {
 		g.missed++ // the record with this number is missing or unusable
 	}
@@ -43,7 +45,7 @@ func (rec *Recovery) readBehindGap(r *reader) {
 			g.open = append(g.open, openEntry(Index(e.GetIndex()), Term(e.GetTerm()), isChange(e), e.Data))
 		}
 	}
-	if r.bad || serial <= rec.serial {
+	if r.Failed() || serial <= rec.serial {
 		return
 	}
 	g.missed, rec.serial = g.missed+serial-rec.serial-1, serial
@@ -53,10 +55,10 @@ func (rec *Recovery) readBehindGap(r *reader) {
 	case recordEntry:
 		index := Index(r.counter())
 		term := Term(r.counter())
-		change := r.flag()
-		commit := index - Index(r.upTo(uint64(index)))
-		if r.number() <= uint64(index) && !r.bad && index > g.applied.index {
-			g.put(openEntry(index, term, change, r.rest), rec.term)
+		change := r.Flag()
+		commit := index - Index(r.UpTo(uint64(index)))
+		if r.Number() <= uint64(index) && !r.Failed() && index > g.applied.index {
+			g.put(openEntry(index, term, change, r.Rest), rec.term)
 			rec.term = max(rec.term, term)
 			rec.applyOpen(commit)
 		} else {
@@ -80,7 +82,7 @@ func openEntry(index Index, term Term, change bool, data []byte) Entry {
 // the record of a new term.
 func (g *gaps) put(e Entry, known Term) {
 	g.open = slices.DeleteFunc(g.open, func(old Entry) bool { return old.Index >= e.Index })
-	if n := len(g.open); n > 0 && g.open[n-1].Term != e.Term && g.missed > uint64(e.Index-g.open[n-1].Index-1)+bit(e.Term > known) {
+	if n := len(g.open); n > 0 && g.open[n-1].Term != e.Term && g.missed > uint64(e.Index-g.open[n-1].Index-1)+fields.Bit(e.Term > known) {
 		g.open = nil
 	}
 	g.open = append(g.open, e)

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"peregrine/internal/base/fields"
 )
 
 // logOf turns words into the records of a replica: v3 is a vote in term 3, e5/3 the entry 5 of term 3, which commits the one
 // before it, and u5/3 one that commits nothing. ! is the record of Vouch. A word after - is missing.
 func logOf(words string) (records [][]byte) {
-	first := appendMembers(appendNumbers(nil, recordFirst, 1, stateVersion, 1, uint64(NewReplicaID(1, 0)), 1, 1, 0, 1, 1, 1),
+	first := appendMembers(fields.Append(nil, recordFirst, 1, stateVersion, 1, uint64(NewReplicaID(1, 0)), 1, 1, 0, 1, 1, 1),
 		Members{Voters: []ReplicaID{NewReplicaID(1, 0)}})
 	records, serial := append(records, appendEntries(first, nil)), uint64(1)
 	for word := range strings.FieldsSeq(words) {
@@ -21,10 +23,10 @@ func logOf(words string) (records [][]byte) {
 			serial++
 		}
 		record := map[byte][]byte{
-			'!': appendNumbers(nil, recordLost, serial),
-			'v': appendNumbers(nil, recordVote, serial, a, 0),
-			'e': appendNumbers(nil, recordEntry, serial, a, b, 0, 1, a, 7),
-			'u': appendNumbers(nil, recordEntry, serial, a, b, 0, a, a, 7),
+			'!': fields.Append(nil, recordLost, serial),
+			'v': fields.Append(nil, recordVote, serial, a, 0),
+			'e': fields.Append(nil, recordEntry, serial, a, b, 0, 1, a, 7),
+			'u': fields.Append(nil, recordEntry, serial, a, b, 0, a, a, 7),
 		}[word[0]]
 		if missing {
 			record = nil

@@ -1,5 +1,7 @@
 package raft
 
+import "peregrine/internal/base/fields"
+
 // Each entry record stores the commit index and the start of the tail at the time of writing. So a recovery holds the entries that the
 // replica had at its last record, although they may have left the tail since. Over many groups that adds up to much more than the shard has
 // ever had at once. When that sum has grown by Options.ShardBytes, the replicas whose tails have shrunk write a record of their progress.
@@ -33,7 +35,7 @@ func (m *replayMemory) limit(s *Shard) {
 	}
 	for _, r := range s.list {
 		if t := &r.tail; t.own.bytes() < r.replayBytes/2 && r.running() && !r.rebuilding() {
-			r.write(appendNumbers(s.head[:0], recordLost, r.serial, lostNothing, uint64(t.applied), uint64(t.base.index)), nil)
+			r.write(fields.Append(s.head[:0], recordLost, r.serial, lostNothing, uint64(t.applied), uint64(t.base.index)), nil)
 			m.set(r, t.own.bytes())
 		}
 	}
@@ -42,12 +44,12 @@ func (m *replayMemory) limit(s *Shard) {
 
 // readProgress reads the rest of a record of type recordLost that repeats the last serial number.
 func (rec *Recovery) readProgress(r *reader) error {
-	if len(r.rest) == 0 || r.number() != lostNothing {
+	if len(r.Rest) == 0 || r.Number() != lostNothing {
 		return nil
 	}
-	applied := r.upTo(uint64(rec.tail.last()))
-	base := r.upTo(applied)
-	if !r.done() {
+	applied := r.UpTo(uint64(rec.tail.last()))
+	base := r.UpTo(applied)
+	if !r.Done() {
 		return damaged("the record of its progress")
 	}
 	rec.commit, rec.floor = max(rec.commit, Index(applied)), Index(base)

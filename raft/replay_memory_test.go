@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"peregrine/internal/base/fields"
 )
 
 // keptLog keeps the records of one replica.
@@ -73,7 +75,7 @@ func TestRecordOfProgress(t *testing.T) {
 		for _, record := range logOf("e2/1 u3/1") { // the serial numbers 1 to 3
 			rec.Record(record)
 		}
-		rec.Record(appendNumbers(nil, recordLost, serial, lostNothing, applied, base))
+		rec.Record(fields.Append(nil, recordLost, serial, lostNothing, applied, base))
 		if got, _ := rec.Applied(); got != wantApplied || (rec.Finish() != nil) != fails {
 			t.Errorf("serial %d, applied %d, base %d: applied %d, error %v", serial, applied, base, got, rec.Finish())
 		}

@@ -8,6 +8,8 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"peregrine/internal/base/fields"
 )
 
 // A group is stranded if so many voters have lost their state that the others are not a quorum. A rescue gives it new
@@ -59,7 +61,7 @@ func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error
 		return nil
 	}
 	sum := fnv.New32a()
-	_, _ = sum.Write(appendNumbers(nil, convert[uint64](living)...)) // a hash returns no error
+	_, _ = sum.Write(fields.Append(nil, convert[uint64](living)...)) // a hash returns no error
 	r.live = &liveReplicas{living: living, first: first, lost: lost, digest: uint64(sum.Sum32()) + 1}
 	switch {
 	case r.lead != nil:

@@ -17,10 +17,10 @@ func (s *Shard) ReceiveTrimmed(m Message) error {
 		return nil
 	}
 	var b body
-	in := reader{rest: m.Body}
+	in := reader{Rest: m.Body}
 	b.decodeHead(&in, m.From, s.options.Identity.Server)
-	b.index += Index(in.upTo(appendEntriesMax))
-	if in.bad || b.kind != kindAppend || b.from == 0 || b.term == 0 {
+	b.index += Index(in.UpTo(appendEntriesMax))
+	if in.Failed() || b.kind != kindAppend || b.from == 0 || b.term == 0 {
 		return fmt.Errorf("%w: trimmed message of kind %d for group %d", ErrMalformed, b.kind, m.Group)
 	}
 	// Only an append beyond the log is sure to be rejected. An acceptance would confirm entries that nobody has compared.

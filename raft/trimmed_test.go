@@ -6,6 +6,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"peregrine/internal/base/fields"
 )
 
 func TestTrimmedAppendIsRepeatedWithoutATick(t *testing.T) {
@@ -68,7 +70,7 @@ func TestTrimmedAppendIsNeverAccepted(t *testing.T) {
 
 func TestLongestHeadFitsIntoATrimmedAppend(t *testing.T) {
 	const numbers = 10 // of the head, with the count of entries
-	if longest := numbers * len(appendNumbers(nil, math.MaxUint64)); longest > TrimmedBytes {
+	if longest := numbers * len(fields.Append(nil, math.MaxUint64)); longest > TrimmedBytes {
 		t.Errorf("a head may have %d bytes", longest)
 	}
 }

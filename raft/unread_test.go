@@ -1,6 +1,10 @@
 package raft
 
-import "testing"
+import (
+	"testing"
+
+	"peregrine/internal/base/fields"
+)
 
 func TestUnreadEntriesNeedNoFramesForTheirCommit(t *testing.T) {
 	c := newTrio(t, 1)
@@ -39,7 +43,7 @@ func TestUnreadEntriesNeedNoFramesForTheirCommit(t *testing.T) {
 			propose(u)
 		}
 		c.run(10 * ms)
-		if read := leader.Tip() - Index(bit(unread[len(unread)-1])); follower.commit < read {
+		if read := leader.Tip() - Index(fields.Bit(unread[len(unread)-1])); follower.commit < read {
 			t.Errorf("%v: a follower knows %d of %d", unread, follower.commit, read)
 		}
 	}

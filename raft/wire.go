@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/seams/peers"
 )
 
@@ -103,18 +104,18 @@ func Unpack(from ServerID, frame []byte, visit func(Message)) error {
 	if err != nil {
 		return err
 	}
-	for len(r.rest) > 0 {
-		at := len(frame) - len(r.rest)
+	for len(r.Rest) > 0 {
+		at := len(frame) - len(r.Rest)
 		var message reader
-		length := r.take(4)
-		if !r.bad {
-			message.rest = r.take(uint64(binary.LittleEndian.Uint32(length)))
+		length := r.Take(4)
+		if !r.Failed() {
+			message.Rest = r.Take(uint64(binary.LittleEndian.Uint32(length)))
 		}
-		group := GroupID(message.number())
-		if message.bad {
+		group := GroupID(message.Number())
+		if message.Failed() {
 			return fmt.Errorf("%w: message at byte %d of a frame", ErrMalformed, at)
 		}
-		visit(Message{From: from, Run: run, Group: group, Body: message.rest})
+		visit(Message{From: from, Run: run, Group: group, Body: message.Rest})
 	}
 	return nil
 }
@@ -132,13 +133,13 @@ func openFrame(frame []byte, frameType byte) (run uint64, r reader, err error) {
 	case frame[0] != frameType:
 		return 0, r, fmt.Errorf("%w: frame of type %d", ErrMalformed, frame[0])
 	}
-	return binary.LittleEndian.Uint64(frame[2:]), reader{rest: frame[frameHead:]}, nil
+	return binary.LittleEndian.Uint64(frame[2:]), reader{Rest: frame[frameHead:]}, nil
 }
 
 func appendMessage(dst []byte, group GroupID, b *body) []byte {
 	start := len(dst)
-	dst = appendNumbers(append(dst, 0, 0, 0, 0), uint64(group), uint64(b.kind), uint64(b.from.Generation()), uint64(b.to.Generation()),
-		bit(b.flag), uint64(b.term), uint64(b.index), uint64(b.logTerm), uint64(b.commit), b.extra)
+	dst = fields.Append(append(dst, 0, 0, 0, 0), uint64(group), uint64(b.kind), uint64(b.from.Generation()), uint64(b.to.Generation()),
+		fields.Bit(b.flag), uint64(b.term), uint64(b.index), uint64(b.logTerm), uint64(b.commit), b.extra)
 	switch b.kind {
 	case kindAppend:
 		dst = appendEntries(dst, b.entries)
@@ -151,18 +152,18 @@ func appendMessage(dst []byte, group GroupID, b *body) []byte {
 
 // decode reads and checks a message that the server local has received. The data of entries is borrowed.
 func (b *body) decode(m Message, local ServerID) error {
-	r := reader{rest: m.Body}
+	r := reader{Rest: m.Body}
 	b.decodeHead(&r, m.From, local)
 	switch b.kind {
 	case kindAppend:
 		b.entries = r.entries(position{b.index, b.logTerm}, b.term, appendEntriesMax)
 	case kindOffer:
 		if b.members = r.members(); b.index == 0 || b.logTerm == 0 || len(b.members.Voters) == 0 {
-			r.fail()
+			r.Fail()
 		}
 	}
 	// The library treats a message without a term as local, and trusts it.
-	if !r.done() || b.kind == 0 || b.from == 0 || (b.kind <= kindOffer && b.term == 0) {
+	if !r.Done() || b.kind == 0 || b.from == 0 || (b.kind <= kindOffer && b.term == 0) {
 		return fmt.Errorf("%w: message of kind %d for group %d", ErrMalformed, b.kind, m.Group)
 	}
 	return nil
@@ -170,13 +171,13 @@ func (b *body) decode(m Message, local ServerID) error {
 
 // decodeHead reads the fields that all kinds have.
 func (b *body) decodeHead(r *reader, from, local ServerID) {
-	b.kind = kind(r.upTo(uint64(kindMax)))
-	b.from = NewReplicaID(from, uint32(r.upTo(GenerationMax)))
-	b.to = NewReplicaID(local, uint32(r.upTo(GenerationMax)))
-	b.flag = r.flag()
+	b.kind = kind(r.UpTo(uint64(kindMax)))
+	b.from = NewReplicaID(from, uint32(r.UpTo(GenerationMax)))
+	b.to = NewReplicaID(local, uint32(r.UpTo(GenerationMax)))
+	b.flag = r.Flag()
 	b.term = Term(r.counter())
 	b.index = Index(r.counter())
-	b.logTerm = Term(r.upTo(uint64(b.term)))
+	b.logTerm = Term(r.UpTo(uint64(b.term)))
 	b.commit = Index(r.counter())
 	b.extra = r.counter()
 }

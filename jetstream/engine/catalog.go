@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 )
@@ -306,27 +307,21 @@ func appendEntry(dst []byte, e *entry) []byte {
 // entryOf decodes the entry at the beginning of b and returns the rest. It
 // returns nil if there is no complete entry.
 func entryOf(b []byte) (*entry, []byte) {
-	var v [4]uint64
-	for i := range v {
-		n := 0
-		if v[i], n = binary.Uvarint(b); n <= 0 {
-			return nil, nil
-		}
-		b = b[n:]
-	}
+	f := fields.Reader{Rest: b}
+	v := [...]uint64{f.Number(), f.Number(), f.Number()}
+	meta := f.Take(f.UpTo(metaMax))
 	group := v[2]&entryGroup != 0
-	if v[2] >= 2*entryLost || !group && v[2] > entryDoomed || group && v[1] != 0 || v[3] > metaMax || v[3] > uint64(len(b)) || ID(v[0]) < firstID || v[0] >= 1<<63 {
+	if v[2] >= 2*entryLost || !group && v[2] > entryDoomed || group && v[1] != 0 || ID(v[0]) < firstID || v[0] >= 1<<63 {
 		return nil, nil
 	}
-	e := &entry{id: ID(v[0]), stream: ID(v[1]), doomed: v[2]&entryDoomed != 0, lost: v[2]&entryLost != 0, meta: slices.Clone(b[:v[3]])}
-	f := fields{rest: b[v[3]:]}
+	e := &entry{id: ID(v[0]), stream: ID(v[1]), doomed: v[2]&entryDoomed != 0, lost: v[2]&entryLost != 0, meta: slices.Clone(meta)}
 	if group {
-		e.group = f.groupEntry()
+		e.group = readGroupEntry(&f)
 	}
-	if f.bad {
+	if f.Failed() {
 		return nil, nil
 	}
-	return e, f.rest
+	return e, f.Rest
 }
 
 // replay applies a log record. ok is false if the record is invalid. fresh is

@@ -7,6 +7,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -61,22 +62,22 @@ const (
 //
 // Shape: attachmentVersion | length of the raft state | raft state | records, compressed with S2.
 func (k *groupCheckpoint) attachment() []byte {
-	out := append(appendNumbers(nil, attachmentVersion, uint64(len(k.raft.Data))), k.raft.Data...)
+	out := append(fields.Append(nil, attachmentVersion, uint64(len(k.raft.Data))), k.raft.Data...)
 	//lint:ignore SA1019 the stored format is S2
 	return append(out, s2.Encode(nil, k.content.records())...)
 }
 
 // readAttachment returns the parts of an attachment. Errors: ErrCorrupt, ErrVersion.
 func readAttachment(b []byte) (raftState, records []byte, err error) {
-	f := fields{rest: b}
-	if version := f.number(); !f.bad && version != attachmentVersion {
+	f := fields.Reader{Rest: b}
+	if version := f.Number(); !f.Failed() && version != attachmentVersion {
 		return nil, nil, fmt.Errorf("%w: the checkpoint of a group has version %d", ErrVersion, version)
 	}
-	raftState = f.bytes()
-	if n, err := s2.DecodedLen(f.rest); f.bad || err != nil || n > attachmentMax {
+	raftState = f.Bytes()
+	if n, err := s2.DecodedLen(f.Rest); f.Failed() || err != nil || n > attachmentMax {
 		return nil, nil, errEntry
 	}
-	if records, err = s2.Decode(nil, f.rest); err != nil {
+	if records, err = s2.Decode(nil, f.Rest); err != nil {
 		return nil, nil, errEntry
 	}
 	return raftState, records, nil

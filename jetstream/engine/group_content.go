@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -193,7 +194,7 @@ func (c *ConsumerAsset) setActivity(delivery, ack int64) {
 }
 
 func (c *ConsumerAsset) appendActivity(dst []byte) []byte {
-	return appendNumbers(dst, uint64(c.activity[0]), uint64(c.activity[1]))
+	return fields.Append(dst, uint64(c.activity[0]), uint64(c.activity[1]))
 }
 
 // SetValue stores a small value on all replicas, for state that belongs to no message and to no
@@ -215,7 +216,7 @@ func (g *Group) SetValueLate(name string, value []byte) {
 }
 
 func valueHead(name string, value []byte) []byte {
-	head := append(appendNumbers(nil, uint64(len(name))), name...)
+	head := append(fields.Append(nil, uint64(len(name))), name...)
 	if value != nil {
 		head = append(head, 1)
 	}
@@ -303,10 +304,10 @@ func (c *groupContent) replayPacked(packed []byte, pace func(int)) error {
 
 // replay applies records, which are borrowed, and returns the kind of the last one.
 func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, err error) {
-	for f := (fields{rest: records}); len(f.rest) > 0 && err == nil; {
-		owner, kind, data := f.record()
+	for f := (fields.Reader{Rest: records}); len(f.Rest) > 0 && err == nil; {
+		owner, kind, data := readRecord(&f)
 		switch last = kind; {
-		case f.bad:
+		case f.Failed():
 			err = errEntry
 		case owner != 0:
 			err = c.replayConsumer(owner, kind, data)
@@ -324,7 +325,7 @@ func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, er
 			err = c.messages.ReplayFrom(from, kind, data)
 			c.misread = err != nil && !errors.Is(err, ErrVersion) && !errors.Is(err, invariant.ErrFailed)
 		}
-		if err != nil && !f.bad {
+		if err != nil && !f.Failed() {
 			err = c.tolerate(err)
 		}
 	}
@@ -362,9 +363,9 @@ func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error
 	case kind == recordDelete:
 		c.removeConsumer(i)
 	case kind == recordActivity:
-		f := fields{rest: data}
-		c.consumers[i].setActivity(int64(f.number()), int64(f.number()))
-		if !f.done() {
+		f := fields.Reader{Rest: data}
+		c.consumers[i].setActivity(int64(f.Number()), int64(f.Number()))
+		if !f.Done() {
 			return errEntry
 		}
 		return nil
@@ -377,7 +378,7 @@ func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error
 
 // replayOwn replays a record that belongs to no store.
 func (c *groupContent) replayOwn(kind uint8, data []byte) error {
-	f := fields{rest: data}
+	f := fields.Reader{Rest: data}
 	switch kind {
 	case recordMeta:
 		c.meta = bytes.Clone(data)
@@ -386,30 +387,30 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 			c.group.stream.meta = c.meta
 		}
 	case recordFigures:
-		theirs := figures{f.number(), f.number(), f.number(), f.number()}
-		if f.done() {
+		theirs := figures{f.Number(), f.Number(), f.Number(), f.Number()}
+		if f.Done() {
 			return c.compare(theirs)
 		}
 	case recordValue:
-		name := string(f.bytes())
-		if len(f.rest) == 0 {
+		name := string(f.Bytes())
+		if len(f.Rest) == 0 {
 			c.setValue(name, nil)
 		} else {
-			c.setValue(name, f.rest[1:])
+			c.setValue(name, f.Rest[1:])
 		}
 	case recordTold:
 		c.applied.Told = append(c.applied.Told, data)
 	case recordID, recordIDsFrom, recordIDChunk:
 		c.ids.replay(kind, &f)
 	case recordNextKey:
-		c.nextKey, c.erasures = max(c.nextKey, f.number()), f.number()
+		c.nextKey, c.erasures = max(c.nextKey, f.Number()), f.Number()
 	case recordRun:
-		c.run = run{index: raft.Index(f.number()), term: raft.Term(f.number())}
-		c.run.packed = bytes.Clone(f.rest)
+		c.run = run{index: raft.Index(f.Number()), term: raft.Term(f.Number())}
+		c.run.packed = bytes.Clone(f.Rest)
 	default:
 		return fmt.Errorf("%w: a record of kind %d", ErrVersion, kind)
 	}
-	if f.bad {
+	if f.Failed() {
 		return errEntry
 	}
 	return nil
@@ -459,16 +460,16 @@ func (c *groupContent) freeze() *frozenContent {
 			f.rest = appendRecord(f.rest, x.key, recordActivity, nil, state)
 		}
 	}
-	f.rest = appendRecord(f.rest, 0, recordNextKey, appendNumbers(nil, c.nextKey, c.erasures), nil)
+	f.rest = appendRecord(f.rest, 0, recordNextKey, fields.Append(nil, c.nextKey, c.erasures), nil)
 	for _, name := range slices.Sorted(maps.Keys(c.values)) {
 		f.rest = appendRecord(f.rest, 0, recordValue, valueHead(name, c.values[name]), c.values[name])
 	}
 	if r := c.run; r.index != 0 {
-		f.rest = appendRecord(f.rest, 0, recordRun, appendNumbers(nil, uint64(r.index), uint64(r.term)), r.packed)
+		f.rest = appendRecord(f.rest, 0, recordRun, fields.Append(nil, uint64(r.index), uint64(r.term)), r.packed)
 	}
 	var from store.Seq
 	from, f.chunks = c.ids.newest(c.ids.worthSaving(c.messages))
-	f.rest = appendRecord(f.rest, 0, recordIDsFrom, appendNumbers(nil, uint64(from)), nil)
+	f.rest = appendRecord(f.rest, 0, recordIDsFrom, fields.Append(nil, uint64(from)), nil)
 	f.rest = endEntry(f.rest, c.messages)
 	return f
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -77,7 +78,7 @@ func (g *Group) logShort(head, entry []byte) Mark {
 		return 0
 	}
 	var directs []directChunk
-	record := append(appendNumbers(g.memory.short[:0], uint64(len(head))), head...)
+	record := append(fields.Append(g.memory.short[:0], uint64(len(head))), head...)
 	record = st.Messages.ShortenEntry(record, entry, offsets, little.Uint64(entry[pieceHead:]), d.proposing, func(chunk *store.Direct, n int) {
 		directs = append(directs, directChunk{chunk, n})
 	})
@@ -97,10 +98,10 @@ func (g *Group) logShort(head, entry []byte) Mark {
 
 // messagesOf returns the offsets and the size of the messages in an entry that is a whole change set.
 func messagesOf(entry []byte) (offsets []int, bytes int) {
-	f := fields{rest: entry[pieceHead:]}
-	for f.take(8); len(f.rest) > 0; {
-		if owner, kind, data := f.record(); !f.bad && owner == 0 && kind == store.LogMessage {
-			offsets = append(offsets, len(entry)-len(f.rest)-len(data))
+	f := fields.Reader{Rest: entry[pieceHead:]}
+	for f.Take(8); len(f.Rest) > 0; {
+		if owner, kind, data := readRecord(&f); !f.Failed() && owner == 0 && kind == store.LogMessage {
+			offsets = append(offsets, len(entry)-len(f.Rest)-len(data))
 			bytes += len(data)
 		}
 	}
@@ -114,9 +115,9 @@ func (g *Group) awaitsShortEntries() bool { return g.direct.marked > g.host.sync
 // recoverShort passes the record of a short entry to a recovery. It returns the size of the entry, or 0 if the
 // checkpoint replaces it. Errors: ErrCorrupt, store.ErrCorrupt, and those of the file system.
 func (c *groupContent) recoverShort(rec *raft.Recovery, record []byte) (n int, err error) {
-	f := fields{rest: record}
-	head := f.bytes()
-	if f.bad {
+	f := fields.Reader{Rest: record}
+	head := f.Bytes()
+	if f.Failed() {
 		return 0, errEntry
 	}
 	if rec.Replaces(head) { // its chunks may be gone
@@ -125,7 +126,7 @@ func (c *groupContent) recoverShort(rec *raft.Recovery, record []byte) (n int, e
 	}
 	whole := restoredEntries.Get().(*[]byte)
 	defer restoredEntries.Put(whole)
-	if *whole, err = c.messages.RestoreEntry(append((*whole)[:0], head...), f.rest); err != nil {
+	if *whole, err = c.messages.RestoreEntry(append((*whole)[:0], head...), f.Rest); err != nil {
 		return 0, err
 	}
 	rec.Record(*whole)

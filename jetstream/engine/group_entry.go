@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -67,13 +68,6 @@ func appendRecord(dst []byte, owner uint64, kind uint8, head, body []byte) []byt
 	return append(append(dst, head...), body...)
 }
 
-func appendNumbers(dst []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		dst = binary.AppendUvarint(dst, n)
-	}
-	return dst
-}
-
 // figures are what replicas compare after each change set.
 type figures [4]uint64
 
@@ -90,7 +84,7 @@ func (f figures) String() string {
 func endEntry(entry []byte, m *store.Messages) []byte {
 	var b [len(figures{}) * binary.MaxVarintLen64]byte
 	f := figuresOf(m)
-	return appendRecord(entry, 0, recordFigures, appendNumbers(b[:0], f[:]...), nil)
+	return appendRecord(entry, 0, recordFigures, fields.Append(b[:0], f[:]...), nil)
 }
 
 // entriesOf cuts a complete entry of any size into a run, whose entries all get the flags in common. Each
@@ -141,10 +135,7 @@ func (r *run) add(e raft.Entry) (packed []byte, err error) {
 	return packed, nil
 }
 
-func (f *fields) record() (owner uint64, kind uint8, data []byte) {
-	owner = f.number()
-	if b := f.take(1); b != nil {
-		kind = b[0]
-	}
-	return owner, kind, f.bytes()
+// readRecord is the inverse of appendRecord.
+func readRecord(f *fields.Reader) (owner uint64, kind uint8, data []byte) {
+	return f.Number(), f.Byte(), f.Bytes()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -36,11 +37,11 @@ const (
 // Only the leader may call KeepID.
 func (g *Group) KeepID(id []byte, seq store.Seq, at, until int64) {
 	c := g.content
-	record := appendNumbers(g.memory.scratch[:0], uint64(until), uint64(seq), uint64(at), uint64(len(id)))
+	record := fields.Append(g.memory.scratch[:0], uint64(until), uint64(seq), uint64(at), uint64(len(id)))
 	record = append(record, id...)
 	g.memory.scratch = record
 	c.capture(0, recordID, nil, record)
-	c.ids.replay(recordID, &fields{rest: record})
+	c.ids.replay(recordID, &fields.Reader{Rest: record})
 }
 
 // ForgetIDs reports that messages were stored without KeepID, such as those of an archive. Only the
@@ -48,9 +49,9 @@ func (g *Group) KeepID(id []byte, seq store.Seq, at, until int64) {
 func (g *Group) ForgetIDs() {
 	c := g.content
 	_, last := c.messages.Bounds()
-	record := appendNumbers(nil, uint64(last+1))
+	record := fields.Append(nil, uint64(last+1))
 	c.capture(0, recordIDsFrom, nil, record)
-	c.ids.replay(recordIDsFrom, &fields{rest: record})
+	c.ids.replay(recordIDsFrom, &fields.Reader{Rest: record})
 }
 
 // KeptFrom returns the first sequence from which KeptIDs has the ids of all messages.
@@ -59,9 +60,9 @@ func (g *Group) KeptFrom() store.Seq { return max(g.content.ids.from, 1) }
 // KeptIDs calls visit for the ids of KeepID, oldest first. Some may have expired. id is borrowed.
 func (g *Group) KeptIDs(visit func(id []byte, seq store.Seq, at int64)) {
 	for _, chunk := range g.content.ids.chunks {
-		for f := (fields{rest: chunk.ids}); len(f.rest) > 0; {
-			seq, at, id := f.id()
-			if !f.bad {
+		for f := (fields.Reader{Rest: chunk.ids}); len(f.Rest) > 0; {
+			seq, at, id := readID(&f)
+			if !f.Failed() {
 				visit(id, seq, at)
 			}
 		}
@@ -76,23 +77,23 @@ func keptIDBytes(g *Group) int64 {
 	return int64(max(len(g.content.ids.chunks)-1, 0)) * idChunkBytes
 }
 
-func (f *fields) id() (seq store.Seq, at int64, id []byte) {
-	return store.Seq(f.number()), int64(f.number()), f.bytes()
+func readID(f *fields.Reader) (seq store.Seq, at int64, id []byte) {
+	return store.Seq(f.Number()), int64(f.Number()), f.Bytes()
 }
 
-func (k *keptIDs) replay(kind uint8, f *fields) {
+func (k *keptIDs) replay(kind uint8, f *fields.Reader) {
 	switch kind {
 	case recordIDsFrom:
-		*k = keptIDs{from: store.Seq(f.number())}
+		*k = keptIDs{from: store.Seq(f.Number())}
 	case recordIDChunk:
-		chunk := idChunk{until: int64(f.number()), last: store.Seq(f.number())}
-		chunk.ids = bytes.Clone(f.rest)
+		chunk := idChunk{until: int64(f.Number()), last: store.Seq(f.Number())}
+		chunk.ids = bytes.Clone(f.Rest)
 		k.chunks = append(k.chunks, chunk)
 	case recordID:
-		until := int64(f.number())
-		encoded := f.rest
-		seq, at, _ := f.id()
-		if f.done() {
+		until := int64(f.Number())
+		encoded := f.Rest
+		seq, at, _ := readID(f)
+		if f.Done() {
 			k.add(encoded, seq, at, until)
 		}
 	}
@@ -130,7 +131,7 @@ func (k *keptIDs) worthSaving(m *store.Messages) int {
 	if len(k.chunks) == 0 {
 		return 0
 	}
-	oldest, _, _ := (&fields{rest: k.chunks[0].ids}).id()
+	oldest, _, _ := readID(&fields.Reader{Rest: k.chunks[0].ids})
 	first, last := m.Bounds()
 	if held, _ := m.Held(); first > oldest || held < uint64(last-first+1) {
 		return idsSavedMost
@@ -152,5 +153,5 @@ func (k *keptIDs) newest(most int) (from store.Seq, chunks []idChunk) {
 }
 
 func (c idChunk) appendRecord(dst []byte) []byte {
-	return appendRecord(dst, 0, recordIDChunk, appendNumbers(nil, uint64(c.until), uint64(c.last)), c.ids)
+	return appendRecord(dst, 0, recordIDChunk, fields.Append(nil, uint64(c.until), uint64(c.last)), c.ids)
 }

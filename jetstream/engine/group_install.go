@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -234,15 +235,15 @@ func (in *Intake) begin() {
 func (in *Intake) replay(pace func(int)) {
 	rest := in.input
 	for len(rest) > 0 && in.err == nil {
-		f := fields{rest: rest}
-		_, kind, data := f.record()
-		if f.bad {
+		f := fields.Reader{Rest: rest}
+		_, kind, data := readRecord(&f)
+		if f.Failed() {
 			if len(rest) > runMax || (len(rest) > 2*binary.MaxVarintLen64 && rest[0] != 0) {
 				in.err = errEntry
 			}
 			break
 		}
-		rest, in.err = f.rest, in.take(kind, data, pace)
+		rest, in.err = f.Rest, in.take(kind, data, pace)
 	}
 	if len(rest) < len(in.input) {
 		in.input = slices.Delete(in.input, 0, len(in.input)-len(rest))
@@ -259,22 +260,22 @@ func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 	case in.complete || (in.offer == nil) != (kind == recordOffer) || (in.content != nil) != (kind == recordEnd):
 		return errEntry
 	case kind == recordOffer:
-		f := fields{rest: data}
-		identity := f.number()
-		index := raft.Index(f.number())
-		erasures := f.number()
-		if len(f.rest) == 0 {
+		f := fields.Reader{Rest: data}
+		identity := f.Number()
+		index := raft.Index(f.Number())
+		erasures := f.Number()
+		if len(f.Rest) == 0 {
 			return errEntry
 		}
 		if index <= g.raft.Tip() {
 			// Raft answers with its own position. The leader may have missed that, and would send snapshots forever.
-			_, _ = g.raft.Restore(in.from, f.rest)
+			_, _ = g.raft.Restore(in.from, f.Rest)
 			g.host.ring()
 			return raft.ErrNotNeeded
 		}
 		in.identity = identity
 		in.erased = erasures != g.content.erasures
-		in.offer = bytes.Clone(f.rest)
+		in.offer = bytes.Clone(f.Rest)
 	case kind == recordContent:
 		in.content = &groupContent{group: g, messages: st.Messages, nextKey: 1}
 		if last, err := in.content.replay(store.Origin{}, data); err != nil || (last != recordFigures && last != recordIDChunk) {

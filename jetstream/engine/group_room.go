@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -58,8 +59,8 @@ func (m *groupMachine) Grows(data []byte) bool {
 	case hasFlag(data, entryMore|entryContinues):
 		return true
 	}
-	for f := (fields{rest: data[min(head, len(data)):]}); len(f.rest) > 0; {
-		if owner, kind, _ := f.record(); owner == 0 && kind == store.LogMessage {
+	for f := (fields.Reader{Rest: data[min(head, len(data)):]}); len(f.Rest) > 0; {
+		if owner, kind, _ := readRecord(&f); owner == 0 && kind == store.LogMessage {
 			return true
 		}
 	}

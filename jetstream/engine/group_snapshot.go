@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -79,7 +80,7 @@ func (sn *Snapshot) offer(k *groupCheckpoint) {
 		return
 	}
 	sn.out = appendRecord(nil, 0, recordOffer,
-		appendNumbers(nil, sn.source.messages.Identity(), uint64(k.raft.Index), k.content.erasures), offer)
+		fields.Append(nil, sn.source.messages.Identity(), uint64(k.raft.Index), k.content.erasures), offer)
 	ready := sn.ready
 	sn.ready = nil
 	ready(sn, nil)

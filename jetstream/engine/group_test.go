@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -263,10 +264,10 @@ func TestCheckpointBoundsMessageIDs(t *testing.T) {
 	var k keptIDs
 	id := make([]byte, 1000)
 	for seq := range store.Seq(3 * idsSaved / len(id)) {
-		k.replay(recordID, &fields{rest: append(appendNumbers(nil, 100, uint64(seq+1), 1, uint64(len(id))), id...)})
+		k.replay(recordID, &fields.Reader{Rest: append(fields.Append(nil, 100, uint64(seq+1), 1, uint64(len(id))), id...)})
 	}
 	from, chunks := k.newest(idsSaved)
-	first, _, _ := (&fields{rest: chunks[0].ids}).id()
+	first, _, _ := readID(&fields.Reader{Rest: chunks[0].ids})
 	if size := len(chunks) * idChunkBytes; size < idsSaved || size > idsSaved+2*idChunkBytes || from != first {
 		t.Fatalf("%d bytes from %d; the first id is that of %d", size, from, first)
 	}

@@ -1,6 +1,9 @@
 package engine
 
-import "peregrine/raft"
+import (
+	"peregrine/internal/base/fields"
+	"peregrine/raft"
+)
 
 // Clients create and delete a consumer for each watch, key list and object get, and replace it if it is gone. Such a watcher has no
 // state that is worth an fsync. Its changes are replicated, so that it usually survives a change of the leader, but they do not advance
@@ -38,12 +41,12 @@ func changesOnlyConsumers(entry []byte) bool {
 	if len(entry) < pieceHead || len(entry) > 2*watcherEntryMax || entry[0] != entryVersion || entry[1] != 0 {
 		return false
 	}
-	f := fields{rest: entry[pieceHead:]}
-	f.take(8) // the identity
-	for len(f.rest) > 0 {
-		if owner, kind, _ := f.record(); kind != recordFigures && owner == 0 {
+	f := fields.Reader{Rest: entry[pieceHead:]}
+	f.Take(8) // the identity
+	for len(f.Rest) > 0 {
+		if owner, kind, _ := readRecord(&f); kind != recordFigures && owner == 0 {
 			return false
 		}
 	}
-	return f.done()
+	return f.Done()
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -28,36 +29,24 @@ const votersMax = 1 << 10
 // limits, the number of voters, voters.
 func (x *groupEntry) append(dst []byte) []byte {
 	l := &x.limits
-	dst = appendNumbers(dst, uint64(x.Group), uint64(x.Replica), bit(x.Join), bit(x.memory), uint64(x.firstSeq),
+	dst = fields.Append(dst, uint64(x.Group), uint64(x.Replica), fields.Bit(x.Join), fields.Bit(x.memory), uint64(x.firstSeq),
 		uint64(l.MaxMsgs), uint64(l.MaxBytes), uint64(l.MaxMsgsPerSubject), uint64(l.MaxAge), uint64(l.Discard),
-		bit(l.DiscardNewPerSubject), bit(l.IgnoreTTL), uint64(len(x.Voters)))
+		fields.Bit(l.DiscardNewPerSubject), fields.Bit(l.IgnoreTTL), uint64(len(x.Voters)))
 	for _, id := range x.Voters {
-		dst = appendNumbers(dst, uint64(id))
+		dst = fields.Append(dst, uint64(id))
 	}
 	return dst
 }
 
-func bit(b bool) uint64 {
-	if b {
-		return 1
-	}
-	return 0
-}
-
-// groupEntry is the inverse of groupEntry.append.
-func (f *fields) groupEntry() *groupEntry {
-	x := &groupEntry{Group: raft.GroupID(f.number()), Replica: raft.ReplicaID(f.number()), Join: f.number() != 0}
-	x.memory = f.number() != 0
-	x.firstSeq = store.Seq(f.number())
-	x.limits = store.Limits{MaxMsgs: int64(f.number()), MaxBytes: int64(f.number()), MaxMsgsPerSubject: int64(f.number()),
-		MaxAge: time.Duration(f.number()), Discard: store.Discard(f.number()), DiscardNewPerSubject: f.number() != 0, IgnoreTTL: f.number() != 0}
-	n := f.number()
-	if n > votersMax {
-		*f = fields{bad: true}
-		return nil
-	}
-	for range n {
-		x.Voters = append(x.Voters, raft.ReplicaID(f.number()))
+// readGroupEntry is the inverse of groupEntry.append.
+func readGroupEntry(f *fields.Reader) *groupEntry {
+	x := &groupEntry{Group: raft.GroupID(f.Number()), Replica: raft.ReplicaID(f.Number()), Join: f.Number() != 0}
+	x.memory = f.Number() != 0
+	x.firstSeq = store.Seq(f.Number())
+	x.limits = store.Limits{MaxMsgs: int64(f.Number()), MaxBytes: int64(f.Number()), MaxMsgsPerSubject: int64(f.Number()),
+		MaxAge: time.Duration(f.Number()), Discard: store.Discard(f.Number()), DiscardNewPerSubject: f.Number() != 0, IgnoreTTL: f.Number() != 0}
+	for range f.UpTo(votersMax) {
+		x.Voters = append(x.Voters, raft.ReplicaID(f.Number()))
 	}
 	return x
 }

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+
+	"peregrine/internal/base/fields"
 )
 
 // An Attribute is a part of a consumer's state that only its owner understands. It is logged, replicated and checkpointed
@@ -23,9 +25,9 @@ func (a Attribute) MarshalText() ([]byte, error) {
 // UnmarshalText implements encoding.TextUnmarshaler. Errors: ErrCorrupt.
 func (a *Attribute) UnmarshalText(text []byte) error {
 	b, err := base64.StdEncoding.AppendDecode(nil, text)
-	r := &reader{b: b}
-	list := r.attributes(nil)
-	if err != nil || r.bad || len(r.b) > 0 || len(list) != 1 {
+	r := &fields.Reader{Rest: b}
+	list := readAttributes(r, nil)
+	if err != nil || !r.Done() || len(list) != 1 {
 		return ErrCorrupt
 	}
 	*a = list[0]
@@ -122,12 +124,12 @@ func appendAttributes(dst []byte, list []Attribute) []byte {
 	return dst
 }
 
-// attributes decodes the result of appendAttributes, and appends copies to out.
-func (r *reader) attributes(out []Attribute) []Attribute {
-	for range r.count(2) {
-		a := Attribute{Key: string(r.take(r.count(1)))}
-		if n := int(r.number(uint64(len(r.b)))); n > 0 {
-			a.Value = bytes.Clone(r.take(n - 1))
+// readAttributes decodes the result of appendAttributes, and appends copies to out.
+func readAttributes(r *fields.Reader, out []Attribute) []Attribute {
+	for range r.Count(2) {
+		a := Attribute{Key: string(r.Bytes())}
+		if n := r.Number(); n > 0 {
+			a.Value = bytes.Clone(r.Take(n - 1))
 		}
 		out = append(out, a)
 	}

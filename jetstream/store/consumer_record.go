@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"peregrine/internal/base/fields"
 )
 
 // This file has the pieces of a consumer's state, and all code that copies, compares or encodes them one by one.
@@ -213,25 +215,25 @@ func appendChange(dst []byte, ch *ConsumerChange) []byte {
 }
 
 func (ch *ConsumerChange) decode(b []byte) bool {
-	r := &reader{b: b}
+	r := &fields.Reader{Rest: b}
 	for _, p := range []*Position{&ch.Delivered, &ch.AckFloor} {
-		p.Delivery = DeliverySeq(r.number(math.MaxUint64))
-		p.Stream = Seq(r.number(math.MaxUint64))
+		p.Delivery = DeliverySeq(r.Number())
+		p.Stream = Seq(r.Number())
 	}
-	for range r.count(4) {
-		p := PendingMessage{Stream: Seq(r.number(math.MaxUint64)), Delivery: DeliverySeq(r.number(math.MaxUint64))}
-		p.Time = r.signed()
-		p.Deliveries = uint32(r.number(math.MaxUint32))
+	for range r.Count(4) {
+		p := PendingMessage{Stream: Seq(r.Number()), Delivery: DeliverySeq(r.Number())}
+		p.Time = r.Signed()
+		p.Deliveries = uint32(r.UpTo(math.MaxUint32))
 		ch.Pending = append(ch.Pending, p)
 	}
-	for range r.count(1) {
-		ch.Settled = append(ch.Settled, Seq(r.number(math.MaxUint64)))
+	for range r.Count(1) {
+		ch.Settled = append(ch.Settled, Seq(r.Number()))
 	}
-	if len(r.b) > 0 {
-		ch.Attributes = r.attributes(ch.Attributes)
-		r.bad = r.bad || len(ch.Attributes) == 0
+	if len(r.Rest) > 0 {
+		ch.Attributes = readAttributes(r, ch.Attributes)
+		return r.Done() && len(ch.Attributes) > 0
 	}
-	return !r.bad && len(r.b) == 0
+	return r.Done()
 }
 
 // describe returns the change in words, for dumps.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
 )
@@ -20,12 +21,12 @@ func (l *losses) decodeFile(b []byte) (err error) {
 	if l.unnamed, b, err = seqset.Decode(b); err != nil {
 		return ErrCorrupt
 	}
-	r := &reader{b: b}
-	for range r.count(4) {
-		subject := string(r.take(r.count(1)))
-		l.add(subject, loss{seq: Seq(r.number(uint64(firstStale) - 1)), time: r.signed(), deadline: r.signed()})
+	r := &fields.Reader{Rest: b}
+	for range r.Count(4) {
+		subject := string(r.Bytes())
+		l.add(subject, loss{seq: Seq(r.UpTo(uint64(firstStale) - 1)), time: r.Signed(), deadline: r.Signed()})
 	}
-	if r.bad || len(r.b) > 0 {
+	if !r.Done() {
 		return ErrCorrupt
 	}
 	return nil

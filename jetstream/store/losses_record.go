@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -45,16 +46,16 @@ func (e *lossElement) append(dst []byte) []byte {
 
 // decodeLosses decodes a list whose sequences are at most last. Errors: ErrCorrupt.
 func decodeLosses(list []byte, last Seq) (elements []lossElement, err error) {
-	for r := (&reader{b: list}); len(r.b) > 0; {
-		e := lossElement{kind: r.number(lostNamed)}
-		e.first = Seq(r.number(uint64(last)))
-		e.seq = Seq(r.number(uint64(last)))
+	for r := (&fields.Reader{Rest: list}); len(r.Rest) > 0; {
+		e := lossElement{kind: r.UpTo(lostNamed)}
+		e.first = Seq(r.UpTo(uint64(last)))
+		e.seq = Seq(r.UpTo(uint64(last)))
 		if e.kind == lostNamed {
-			e.subject = string(r.take(r.count(1)))
-			e.time = r.signed()
-			e.deadline = r.signed()
+			e.subject = string(r.Bytes())
+			e.time = r.Signed()
+			e.deadline = r.Signed()
 		}
-		if r.bad || e.first == 0 || e.first > e.seq {
+		if r.Failed() || e.first == 0 || e.first > e.seq {
 			return nil, ErrCorrupt
 		}
 		elements = append(elements, e)
@@ -184,10 +185,11 @@ func (cp *checkpointer) lossSection() []byte {
 }
 
 // takeLosses reads the result of lossSection, if the state has one.
-func (cp *checkpointer) takeLosses(r *reader) {
-	if cp.hadLosses = len(r.b) > 4 && little.Uint32(r.b) == magicLosses; cp.hadLosses {
-		r.take(4)
-		list := r.take(r.count(1))
-		r.bad = r.bad || cp.stream.applyLosses(list) != nil
+func (cp *checkpointer) takeLosses(r *fields.Reader) {
+	if cp.hadLosses = len(r.Rest) > 4 && little.Uint32(r.Rest) == magicLosses; cp.hadLosses {
+		r.Take(4)
+		if list := r.Bytes(); !r.Failed() && cp.stream.applyLosses(list) != nil {
+			r.Fail()
+		}
 	}
 }

@@ -1,13 +1,12 @@
 package store
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
 )
 
@@ -39,7 +38,7 @@ func (cp *checkpointer) savePartial(base Seq, label uint64) {
 	if cp != nil && !cp.savingPartial() {
 		p := &cp.partial
 		p.held, p.filed = true, true
-		p.request = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(base)), uint64(cp.stream.last)), label)
+		p.request = fields.Append(nil, uint64(base), uint64(cp.stream.last), label)
 	}
 }
 
@@ -116,14 +115,14 @@ func readPartial(files Files, key Key, base Seq) (label uint64, state []byte, er
 	if err != nil {
 		return 0, nil, err
 	}
-	r := &reader{b: body}
-	begun := Seq(r.number(math.MaxUint64))
-	reached := Seq(r.number(math.MaxUint64))
-	label = r.number(math.MaxUint64)
-	if r.bad || d.key != key || begun != base || reached <= base {
+	r := &fields.Reader{Rest: body}
+	begun := Seq(r.Number())
+	reached := Seq(r.Number())
+	label = r.Number()
+	if r.Failed() || d.key != key || begun != base || reached <= base {
 		return 0, nil, errPartial
 	}
-	return label, r.b, nil
+	return label, r.Rest, nil
 }
 
 // findPartial looks for a partial state while a replica opens.

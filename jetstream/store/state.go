@@ -13,6 +13,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/jetstream/store/timewheel"
@@ -65,20 +66,16 @@ func (cp *checkpointer) freeze(position uint64) *frozenState {
 	dst := binary.AppendUvarint(nil, s.identity)
 	dst = binary.AppendUvarint(dst, position)
 	dst = appendLimits(dst, &s.options.Limits)
-	for _, v := range []uint64{uint64(s.first), uint64(s.last), boolean(s.started)} {
-		dst = binary.AppendUvarint(dst, v)
-	}
+	dst = fields.Append(dst, uint64(s.first), uint64(s.last), fields.Bit(s.started))
 	dst = binary.AppendVarint(dst, s.lastTime)
-	for _, v := range []uint64{s.msgs, s.bytes, uint64(s.nextBlock)} {
-		dst = binary.AppendUvarint(dst, v)
-	}
+	dst = fields.Append(dst, s.msgs, s.bytes, uint64(s.nextBlock))
 	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), deadlines: s.expiry.freeze()}
 	unneeded := s.blockFiles.unneeded()
 	dst = binary.AppendUvarint(nil, uint64(len(unneeded)))
 	for _, g := range unneeded {
 		name := g.file.name()
 		dst = append(binary.AppendUvarint(dst, uint64(len(name))), name...)
-		dst = binary.AppendUvarint(dst, boolean(g.wipe)+2*boolean(g.evidence))
+		dst = binary.AppendUvarint(dst, fields.Bit(g.wipe)+2*fields.Bit(g.evidence))
 	}
 	f.back = dst
 	return f
@@ -90,10 +87,8 @@ func (cp *checkpointer) freeze(position uint64) *frozenState {
 // size and place. A place is the offset in blocks of 4 KiB, the number of stored bytes,
 // and a u64 sum.
 func (cp *checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
-	for _, v := range []uint64{uint64(b.id), uint64(b.generation), uint64(b.first), uint64(b.slots), uint64(b.live),
-		uint64(b.bytes), uint64(b.end), boolean(b.sealed), boolean(b.ordered), boolean(erase)} {
-		dst = binary.AppendUvarint(dst, v)
-	}
+	dst = fields.Append(dst, uint64(b.id), uint64(b.generation), uint64(b.first), uint64(b.slots), uint64(b.live),
+		uint64(b.bytes), uint64(b.end), fields.Bit(b.sealed), fields.Bit(b.ordered), fields.Bit(erase))
 	dst = binary.AppendVarint(dst, b.minTime)
 	dst = binary.AppendVarint(dst, b.maxTime)
 	dst = binary.AppendUvarint(dst, uint64(b.size))
@@ -116,62 +111,9 @@ func appendPlace(dst []byte, p position) []byte {
 	return little.AppendUint64(dst, p.sum)
 }
 
-func boolean(b bool) uint64 {
-	if b {
-		return 1
-	}
-	return 0
-}
-
-// reader reads numbers from untrusted bytes. After the first error all numbers
-// are 0.
-type reader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *reader) number(most uint64) uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > most {
-		r.bad = true
-		r.b = nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *reader) signed() int64 {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		r.bad = true
-		r.b = nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *reader) flag() bool { return r.number(1) == 1 }
-
-func (r *reader) take(n int) []byte {
-	if n < 0 || n > len(r.b) {
-		r.bad = true
-		r.b = nil
-		return nil
-	}
-	b := r.b[:n]
-	r.b = r.b[n:]
-	return b
-}
-
-// count reads the number of elements that follow, where each element takes at
-// least size bytes.
-func (r *reader) count(size int) int { return int(r.number(uint64(len(r.b) / size))) }
-
-func (r *reader) place() position {
-	p := position{off: int64(r.number(1<<40)) * vfs.BlockSize, stored: uint32(r.number(chunkBytesMax))}
-	if sum := r.take(8); sum != nil {
+func readPlace(r *fields.Reader) position {
+	p := position{off: int64(r.UpTo(1<<40)) * vfs.BlockSize, stored: uint32(r.UpTo(chunkBytesMax))}
+	if sum := r.Take(8); sum != nil {
 		p.sum = little.Uint64(sum)
 	}
 	return p
@@ -180,81 +122,81 @@ func (r *reader) place() position {
 // decodeState is the inverse of appendState. The stream must be new. It checks
 // all values that memory use depends on. Errors: ErrCorrupt.
 func (cp *checkpointer) decodeState(b []byte) error {
-	r := &reader{b: b}
+	r := &fields.Reader{Rest: b}
 	s := cp.stream
-	s.identity = r.number(math.MaxUint64)
-	cp.position = r.number(math.MaxUint64)
-	limits, ok := limitsOf(r.take(34))
+	s.identity = r.Number()
+	cp.position = r.Number()
+	limits, ok := limitsOf(r.Take(34))
 	s.options.Limits = limits
-	s.first, s.last = Seq(r.number(uint64(firstStale))), Seq(r.number(uint64(firstStale)-1))
-	s.started = r.flag()
-	s.lastTime = r.signed()
-	s.msgs, s.bytes = r.number(1<<62), r.number(1<<62)
-	s.nextBlock = uint32(r.number(math.MaxUint32))
-	if r.bad || !ok {
+	s.first, s.last = Seq(r.UpTo(uint64(firstStale))), Seq(r.UpTo(uint64(firstStale)-1))
+	s.started = r.Flag()
+	s.lastTime = r.Signed()
+	s.msgs, s.bytes = r.UpTo(1<<62), r.UpTo(1<<62)
+	s.nextBlock = uint32(r.UpTo(math.MaxUint32))
+	if r.Failed() || !ok {
 		return ErrCorrupt
 	}
 	var err error
-	if s.deleted, r.b, err = seqset.Decode(r.b); err != nil {
+	if s.deleted, r.Rest, err = seqset.Decode(r.Rest); err != nil {
 		return ErrCorrupt
 	}
-	if s.expiry.wheel, r.b, err = timewheel.Decode(r.b); err != nil {
+	if s.expiry.wheel, r.Rest, err = timewheel.Decode(r.Rest); err != nil {
 		return ErrCorrupt
 	}
-	if s.lost, r.b, err = seqset.Decode(r.b); err != nil {
+	if s.lost, r.Rest, err = seqset.Decode(r.Rest); err != nil {
 		return ErrCorrupt
 	}
-	for range r.count(2) {
-		file, ok := keyOfName(string(r.take(r.count(1))))
-		flags := r.number(3)
+	for range r.Count(2) {
+		file, ok := keyOfName(string(r.Bytes()))
+		flags := r.UpTo(3)
 		if !ok {
 			return ErrCorrupt // not a block's file, so it must not be removed
 		}
 		s.blockFiles.addGarbage(garbage{file: file, wipe: flags&1 != 0, evidence: flags&2 != 0})
 	}
-	for range r.count(16) {
+	for range r.Count(16) {
 		cp.decodeBlock(r)
 	}
 	cp.takeLosses(r)
-	if cp.takeAttachment(r); r.bad || len(r.b) > 0 || s.first > s.last+1 {
+	if cp.takeAttachment(r); !r.Done() || s.first > s.last+1 {
 		return ErrCorrupt
 	}
 	return cp.checkBlocks()
 }
 
-func (cp *checkpointer) decodeBlock(r *reader) {
-	b := &block{id: uint32(r.number(math.MaxUint32))}
-	b.generation = uint32(r.number(math.MaxUint32))
-	b.first = Seq(r.number(uint64(firstStale)))
-	b.slots, b.live = int(r.number(math.MaxInt32)), int(r.number(math.MaxInt32))
-	b.bytes, b.end = int(r.number(math.MaxInt32)), uint32(r.number(math.MaxUint32))
-	b.sealed, b.ordered = r.flag(), r.flag()
+func (cp *checkpointer) decodeBlock(r *fields.Reader) {
+	b := &block{id: uint32(r.UpTo(math.MaxUint32))}
+	b.generation = uint32(r.UpTo(math.MaxUint32))
+	b.first = Seq(r.UpTo(uint64(firstStale)))
+	b.slots, b.live = int(r.UpTo(math.MaxInt32)), int(r.UpTo(math.MaxInt32))
+	b.bytes, b.end = int(r.UpTo(math.MaxInt32)), uint32(r.UpTo(math.MaxUint32))
+	b.sealed, b.ordered = r.Flag(), r.Flag()
 	s := cp.stream
-	if r.flag() {
+	if r.Flag() {
 		s.blockFiles.markErasing(b)
 	}
-	b.minTime, b.maxTime = r.signed(), r.signed()
-	b.size = int64(r.number(1 << 50))
-	for range r.count(11) {
-		p := indexPart{chunks: int(r.number(math.MaxInt32))}
-		if p.place = r.place(); p.chunks < b.indexed() || !p.place.written() || p.place.off+p.place.room() > b.size {
-			r.bad = true
+	b.minTime, b.maxTime = r.Signed(), r.Signed()
+	b.size = int64(r.UpTo(1 << 50))
+	for range r.Count(11) {
+		p := indexPart{chunks: int(r.UpTo(math.MaxInt32))}
+		if p.place = readPlace(r); p.chunks < b.indexed() || !p.place.written() || p.place.off+p.place.room() > b.size {
+			r.Fail()
 		}
 		b.parts = append(b.parts, p)
 	}
 	end := uint64(0)
-	for range r.count(11) {
-		c := &chunk{start: uint32(end), size: uint32(r.number(chunkBytesMax)), done: true}
-		c.place = r.place()
+	for range r.Count(11) {
+		c := &chunk{start: uint32(end), size: uint32(r.UpTo(chunkBytesMax)), done: true}
+		c.place = readPlace(r)
 		end += uint64(c.size)
 		if end > uint64(b.end) || !c.place.written() || c.place.off+c.place.room() > b.size {
-			r.bad = true
+			r.Fail()
 		}
 		b.chunks = append(b.chunks, c)
 	}
 	if end != uint64(b.end) || b.indexed() > len(b.chunks) || b.live > b.slots || b.first == 0 ||
 		b.slots > slotsMax {
-		r.bad = true
+		r.Fail()
 	}
 	s.blocks = append(s.blocks, b)
 }

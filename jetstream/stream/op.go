@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -67,9 +68,7 @@ func AppendOp(dst []byte, op *Op) []byte {
 	}
 	dst = append(dst, opVersion, byte(op.Kind), flags)
 	dst = binary.AppendVarint(dst, op.Time)
-	for _, n := range [...]uint64{uint64(op.Seq), uint64(op.TTL), op.Keep} {
-		dst = binary.AppendUvarint(dst, n)
-	}
+	dst = fields.Append(dst, uint64(op.Seq), uint64(op.TTL), op.Keep)
 	for _, b := range [...][]byte{op.Subject, op.Header, op.Payload, op.ID, op.Scheduler} {
 		dst = binary.AppendUvarint(dst, uint64(len(b)))
 		dst = append(dst, b...)
@@ -87,60 +86,18 @@ func DecodeOp(b []byte) (op Op, rest []byte, err error) {
 	op.Kind = OpKind(b[1])
 	op.Rollup = api.Rollup(b[2] & 3)
 	op.Erase = b[2]&4 != 0
-	r := opReader{b: b[3:]}
-	op.Time = r.signed()
-	op.Seq = store.Seq(r.number(math.MaxUint64))
-	op.TTL = uint32(r.number(math.MaxUint32))
-	op.Keep = r.number(math.MaxUint64)
+	r := fields.Reader{Rest: b[3:]}
+	op.Time = r.Signed()
+	op.Seq = store.Seq(r.Number())
+	op.TTL = uint32(r.UpTo(math.MaxUint32))
+	op.Keep = r.Number()
 	for _, field := range [...]*[]byte{&op.Subject, &op.Header, &op.Payload, &op.ID, &op.Scheduler} {
-		*field = r.bytes()
+		if value := r.Bytes(); len(value) > 0 {
+			*field = value
+		}
 	}
-	if r.bad {
+	if r.Failed() {
 		return Op{}, nil, errOp
 	}
-	return op, r.b, nil
-}
-
-// opReader reads fields from bytes. After the first invalid field, all further
-// ones are empty.
-type opReader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *opReader) number(most uint64) uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > most {
-		r.bad = true
-		r.b = nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *opReader) signed() int64 {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		r.bad = true
-		r.b = nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *opReader) bytes() []byte {
-	n := r.number(uint64(len(r.b)))
-	if n == 0 {
-		return nil
-	}
-	if n > uint64(len(r.b)) {
-		r.bad = true
-		r.b = nil
-		return nil
-	}
-	b := r.b[:n:n]
-	r.b = r.b[n:]
-	return b
+	return op, r.Rest, nil
 }

@@ -11,6 +11,7 @@ import (
 	"math"
 	"time"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/store"
@@ -183,24 +184,16 @@ func (r *Reader) parse(kind Kind, body []byte) bool {
 }
 
 func (r *Reader) parseMessage(body []byte) bool {
-	var numbers [4]uint64
-	for i := range numbers {
-		n := 0
-		if numbers[i], n = binary.Uvarint(body); n <= 0 {
-			return false
-		}
-		body = body[n:]
-	}
-	seq := numbers[0]
-	at := int64(numbers[1]>>1) ^ -int64(numbers[1]&1)
-	subject := numbers[2]
-	header := numbers[3]
-	if seq <= uint64(r.Message.Seq) || seq > math.MaxInt64 || subject == 0 || subject > store.SubjectBytesMax ||
-		header > store.HeaderBytesMax || subject+header > uint64(len(body)) {
+	f := fields.Reader{Rest: body}
+	seq := f.UpTo(math.MaxInt64)
+	at := f.Signed()
+	subject := f.UpTo(store.SubjectBytesMax)
+	header := f.UpTo(store.HeaderBytesMax)
+	m := store.Message{Seq: store.Seq(seq), Time: at, Subject: f.Take(subject), Header: f.Take(header)}
+	if f.Failed() || m.Seq <= r.Message.Seq || subject == 0 {
 		return false
 	}
-	end := subject + header
-	r.Message = store.Message{Seq: store.Seq(seq), Time: at, Subject: body[:subject:subject], Header: body[subject:end:end],
-		Payload: body[end:]}
+	m.Payload = f.Rest
+	r.Message = m
 	return true
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/bits"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
 )
@@ -75,51 +76,6 @@ func (h *Head) Message(rest []byte, m *store.Message) bool {
 	return true
 }
 
-// numbers reads numbers from bytes that may be invalid. After the first invalid number, all
-// further ones are 0.
-type numbers struct {
-	b   []byte
-	bad bool
-}
-
-func (n *numbers) next() uint64 {
-	v, size := binary.Uvarint(n.b)
-	if size <= 0 {
-		n.bad = true
-		n.b = nil
-		return 0
-	}
-	n.b = n.b[size:]
-	return v
-}
-
-func (n *numbers) signed() int64 {
-	v := n.next()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-// count reads the length of a list. Each element takes at least one byte.
-func (n *numbers) count() uint64 {
-	v := n.next()
-	if v > uint64(len(n.b)) {
-		n.bad = true
-		n.b = nil
-		return 0
-	}
-	return v
-}
-
-func (n *numbers) take(size uint64) []byte {
-	if size > uint64(len(n.b)) {
-		n.bad = true
-		n.b = nil
-		return nil
-	}
-	b := n.b[:size]
-	n.b = n.b[size:]
-	return b
-}
-
 // An Index describes the messages that a stream had at one moment.
 type Index struct {
 	Msgs, Bytes uint64
@@ -142,30 +98,30 @@ func ParseIndex(b []byte) (x *Index, ok bool) {
 		return nil, false
 	}
 	version := b[1]
-	n := numbers{b: b[2:]}
-	x = &Index{Msgs: n.next(), Bytes: n.next(), First: n.next()}
-	n.signed()
-	x.Last = n.next()
-	x.LastTime = n.signed()
-	for range n.count() {
-		n.take(n.next())
-		total, _ := n.next(), n.next()
+	n := fields.Reader{Rest: b[2:]}
+	x = &Index{Msgs: n.Number(), Bytes: n.Number(), First: n.Number()}
+	n.Signed()
+	x.Last = n.Number()
+	x.LastTime = n.Signed()
+	for range n.Count(1) {
+		n.Bytes()
+		total, _ := n.Number(), n.Number()
 		if total > 1 || version >= 4 {
-			n.next()
+			n.Number()
 		}
 	}
-	for range n.count() {
+	for range n.Count(1) {
 		x.readBlock(&n, version)
 	}
-	return x, !n.bad && x.First <= x.Last+1 && x.Last < math.MaxInt64
+	return x, !n.Failed() && x.First <= x.Last+1 && x.Last < math.MaxInt64
 }
 
-func (x *Index) readBlock(n *numbers, version uint8) {
-	x.LastBlock, _ = n.next(), n.next()
-	first, _, last, _ := n.next(), n.signed(), n.next(), n.signed()
-	deleted := n.next()
+func (x *Index) readBlock(n *fields.Reader, version uint8) {
+	x.LastBlock, _ = n.Number(), n.Number()
+	first, _, last, _ := n.Number(), n.Signed(), n.Number(), n.Signed()
+	deleted := n.Number()
 	for range min(version-1, 2) {
-		n.next()
+		n.Number()
 	}
 	addRange(&x.Spans, first, last)
 	if deleted > 0 {
@@ -184,16 +140,16 @@ func addRange(set *seqset.Set, first, last uint64) {
 //
 // Shape: magic u8 (22) | version u8 | nodes u32 | size u32, and for each node the sequence of its
 // first bit u64 | words u64: 64 of them in version 1, 32 in version 2 | u16.
-func readSet(n *numbers, set *seqset.Set) {
-	head := n.take(10)
-	if n.bad || head[0] != 22 || head[1] == 0 || head[1] > 2 {
-		n.bad = true
+func readSet(n *fields.Reader, set *seqset.Set) {
+	head := n.Take(10)
+	if n.Failed() || head[0] != 22 || head[1] == 0 || head[1] > 2 {
+		n.Fail()
 		return
 	}
 	words := 64 / int(head[1])
 	for range little.Uint32(head[2:]) {
-		node := n.take(uint64(8 + 8*words + 2))
-		if n.bad {
+		node := n.Take(uint64(8 + 8*words + 2))
+		if n.Failed() {
 			return
 		}
 		for i := range words {
@@ -228,30 +184,30 @@ func ParseConsumerState(b []byte) (s *ConsumerState, ok bool) {
 	if len(b) < 2 || b[0] != 22 || b[1] != 2 {
 		return nil, false
 	}
-	n := numbers{b: b[2:]}
+	n := fields.Reader{Rest: b[2:]}
 	s = &ConsumerState{}
 	above := func(floor store.Position) store.Position {
-		return store.Position{Delivery: floor.Delivery + store.DeliverySeq(n.next()), Stream: floor.Stream + store.Seq(n.next())}
+		return store.Position{Delivery: floor.Delivery + store.DeliverySeq(n.Number()), Stream: floor.Stream + store.Seq(n.Number())}
 	}
 	s.AckFloor = above(store.Position{})
 	s.Delivered = above(store.Position{})
-	if pending := n.count(); pending > 0 {
-		base := n.signed()
-		for ; pending > 0 && !n.bad; pending-- {
+	if pending := n.Count(1); pending > 0 {
+		base := n.Signed()
+		for ; pending > 0 && !n.Failed(); pending-- {
 			s.Pending = append(s.Pending, store.PendingMessage{
-				Stream: s.AckFloor.Stream + store.Seq(n.next()), Delivery: s.AckFloor.Delivery + store.DeliverySeq(n.next()),
-				Time: (base - n.signed()) * 1e9,
+				Stream: s.AckFloor.Stream + store.Seq(n.Number()), Delivery: s.AckFloor.Delivery + store.DeliverySeq(n.Number()),
+				Time: (base - n.Signed()) * 1e9,
 			})
 		}
 	}
-	if again := n.count(); again > 0 {
+	if again := n.Count(1); again > 0 {
 		s.Redelivered = make(map[uint64]uint64)
-		for ; again > 0 && !n.bad; again-- {
-			seq := uint64(s.AckFloor.Stream) + n.next()
-			s.Redelivered[seq] = n.next()
+		for ; again > 0 && !n.Failed(); again-- {
+			seq := uint64(s.AckFloor.Stream) + n.Number()
+			s.Redelivered[seq] = n.Number()
 		}
 	}
-	return s, !n.bad
+	return s, !n.Failed()
 }
 
 // A Source is the position of a stream in one of its sources.
@@ -271,9 +227,9 @@ func parseSources(b []byte) (list []Source, ok bool) {
 		return nil, false
 	}
 	at := max(little.Uint64(b[9:]), 1) - 1
-	n := numbers{b: b[17:]}
-	for count := little.Uint64(b[1:]); count > 0 && !n.bad; count-- {
-		list = append(list, Source{Index: string(n.take(n.next())), Seq: n.next(), Identity: string(n.take(n.next())), At: at})
+	n := fields.Reader{Rest: b[17:]}
+	for count := little.Uint64(b[1:]); count > 0 && !n.Failed(); count-- {
+		list = append(list, Source{Index: string(n.Bytes()), Seq: n.Number(), Identity: string(n.Bytes()), At: at})
 	}
-	return list, !n.bad
+	return list, !n.Failed()
 }

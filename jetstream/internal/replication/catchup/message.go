@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -80,14 +81,11 @@ func parse(frame []byte) (m message, err error) {
 		return m, fmt.Errorf("frame of a snapshot with the unknown version %d", frame[1])
 	}
 	m.kind = kind(frame[2])
-	m.data = frame[3:]
+	r := fields.Reader{Rest: frame[3:]}
 	for _, n := range m.numbers() {
-		size := 0
-		if *n, size = binary.Uvarint(m.data); size <= 0 {
-			return m, errMalformed
-		}
-		m.data = m.data[size:]
+		*n = r.Number()
 	}
+	m.data = r.Rest
 	limit := 0
 	switch m.kind {
 	case kindPiece:
@@ -95,7 +93,7 @@ func parse(frame []byte) (m message, err error) {
 	case kindRefuse:
 		limit = reasonMax
 	}
-	if m.kind < kindAsk || m.kind > kindRefuse || len(m.data) > limit {
+	if r.Failed() || m.kind < kindAsk || m.kind > kindRefuse || len(m.data) > limit {
 		return m, errMalformed
 	}
 	return m, nil

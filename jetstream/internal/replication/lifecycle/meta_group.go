@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -357,20 +358,13 @@ func appendBatch(dst []byte, batch []assignment.Change) []byte {
 
 // readBatch decodes the result of appendBatch, which is borrowed.
 func readBatch(b []byte) (batch []assignment.Change, ok bool) {
-	for len(b) > 0 {
-		size, n := binary.Uvarint(b)
-		if n <= 0 || size > uint64(len(b)-n) {
-			return nil, false
+	for r := (fields.Reader{Rest: b}); !r.Done(); {
+		c := assignment.Change{Key: string(r.Bytes())}
+		if size := r.Number(); size > 0 {
+			c.Value = append([]byte{}, r.Take(size-1)...)
 		}
-		c := assignment.Change{Key: string(b[n:][:size])}
-		b = b[n:][size:]
-		size, n = binary.Uvarint(b)
-		if n <= 0 || size > uint64(len(b)-n)+1 {
+		if r.Failed() {
 			return nil, false
-		}
-		b = b[n:]
-		if size > 0 {
-			c.Value, b = append([]byte{}, b[:size-1]...), b[size-1:]
 		}
 		batch = append(batch, c)
 	}

@@ -2,11 +2,11 @@ package queues
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"strings"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/sublist"
@@ -114,44 +114,21 @@ func (r *RemoveRequest) Valid() bool { return len(r.Seqs) <= ListMax }
 //
 // Shape, uvarints: sequence | time | the lengths of subject, header and payload; then those three.
 func AppendLetter(dst []byte, m *store.Message) []byte {
-	dst = appendNumbers(dst, uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload)))
+	dst = fields.Append(dst, uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload)))
 	return append(append(append(dst, m.Subject...), m.Header...), m.Payload...)
 }
 
 // CutLetter decodes the first letter of b, whose memory it shares. ok is false if there is no complete one.
 func CutLetter(b []byte) (m store.Message, rest []byte, ok bool) {
-	var numbers [5]uint64
-	if b, ok = cutNumbers(b, numbers[:]); !ok {
-		return m, nil, false
+	r := fields.Reader{Rest: b}
+	m.Seq = store.Seq(r.Number())
+	m.Time = int64(r.Number())
+	subject, header, payload := r.Number(), r.Number(), r.Number()
+	m.Subject = r.Take(subject)
+	m.Header = r.Take(header)
+	m.Payload = r.Take(payload)
+	if r.Failed() {
+		return store.Message{}, nil, false
 	}
-	m.Seq = store.Seq(numbers[0])
-	m.Time = int64(numbers[1])
-	for i, part := range [...]*[]byte{&m.Subject, &m.Header, &m.Payload} {
-		n := numbers[2+i]
-		if n > uint64(len(b)) {
-			return store.Message{}, nil, false
-		}
-		*part, b = b[:n:n], b[n:]
-	}
-	return m, b, true
-}
-
-func appendNumbers(dst []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		dst = binary.AppendUvarint(dst, n)
-	}
-	return dst
-}
-
-// cutNumbers fills numbers from the result of appendNumbers. ok is false if some are missing.
-func cutNumbers(b []byte, numbers []uint64) (rest []byte, ok bool) {
-	for i := range numbers {
-		n, size := binary.Uvarint(b)
-		if size <= 0 {
-			return nil, false
-		}
-		numbers[i] = n
-		b = b[size:]
-	}
-	return b, true
+	return m, r.Rest, true
 }

@@ -1,6 +1,10 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"peregrine/internal/base/fields"
+)
 
 // MessageFlags describe a message.
 type MessageFlags uint8
@@ -55,19 +59,19 @@ func (b *Messages) Next(m *Message) bool {
 	if len(*b) == 0 {
 		return false
 	}
-	f := fields{rest: (*b)[1:]}
-	subject := f.number()
-	reply := f.number()
-	header := f.number()
-	payload := f.number()
+	f := fields.Reader{Rest: (*b)[1:]}
+	subject := f.Number()
+	reply := f.Number()
+	header := f.Number()
+	payload := f.Number()
 	m.Flags = MessageFlags((*b)[0])
-	m.Subject = f.take(subject)
-	m.Reply = f.take(reply)
-	m.Header = f.take(header)
-	m.Payload = f.take(payload)
-	if f.bad || subject == 0 {
+	m.Subject = f.Take(subject)
+	m.Reply = f.Take(reply)
+	m.Header = f.Take(header)
+	m.Payload = f.Take(payload)
+	if f.Failed() || subject == 0 {
 		return false
 	}
-	*b = f.rest
+	*b = f.Rest
 	return true
 }

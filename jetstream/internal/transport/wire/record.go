@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"peregrine/internal/base/fields"
 	"peregrine/raft"
 )
 
@@ -69,19 +70,16 @@ var ErrFormat = errors.New("malformed record of numbered publishes")
 // AppendHead appends the record without its length and body.
 func (r *Record) AppendHead(dst []byte) []byte {
 	dst = append(dst, byte(r.Kind), byte(r.Flags))
-	for _, n := range [...]uint64{uint64(r.Stream), r.Start, r.Attempt, r.Token, r.Number, r.Low, r.StreamCredit, r.PeerCredit} {
-		dst = binary.AppendUvarint(dst, n)
-	}
-	return dst
+	return fields.Append(dst, uint64(r.Stream), r.Start, r.Attempt, r.Token, r.Number, r.Low, r.StreamCredit, r.PeerCredit)
 }
 
 // Parse decodes a record without its length. The body refers to b.
 func Parse(b []byte) (Record, error) {
-	f := fields{rest: b}
-	r := Record{Kind: Kind(f.byte()), Flags: Flags(f.byte()), Stream: raft.GroupID(f.number()), Start: f.number(), Attempt: f.number(),
-		Token: f.number(), Number: f.number(), Low: f.number(), StreamCredit: f.number(), PeerCredit: f.number()}
-	r.Body = f.rest
-	if f.bad || r.Kind < Hello || r.Kind > Ask {
+	f := fields.Reader{Rest: b}
+	r := Record{Kind: Kind(f.Byte()), Flags: Flags(f.Byte()), Stream: raft.GroupID(f.Number()), Start: f.Number(), Attempt: f.Number(),
+		Token: f.Number(), Number: f.Number(), Low: f.Number(), StreamCredit: f.Number(), PeerCredit: f.Number()}
+	r.Body = f.Rest
+	if f.Failed() || r.Kind < Hello || r.Kind > Ask {
 		return Record{}, ErrFormat
 	}
 	return r, nil
@@ -95,46 +93,6 @@ func (r *Record) Rejection(flags Flags) Record {
 	}
 	return answer
 }
-
-// fields reads untrusted bytes. After an error it returns zeros.
-type fields struct {
-	rest []byte
-	bad  bool
-}
-
-func (f *fields) number() uint64 {
-	if len(f.rest) > 0 && f.rest[0] < 0x80 {
-		n := f.rest[0]
-		f.rest = f.rest[1:]
-		return uint64(n)
-	}
-	n, size := binary.Uvarint(f.rest)
-	if size <= 0 {
-		*f = fields{bad: true}
-		return 0
-	}
-	f.rest = f.rest[size:]
-	return n
-}
-
-func (f *fields) take(n uint64) []byte {
-	if n > uint64(len(f.rest)) {
-		*f = fields{bad: true}
-		return nil
-	}
-	b := f.rest[:n:n]
-	f.rest = f.rest[n:]
-	return b
-}
-
-func (f *fields) byte() byte {
-	if b := f.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (f *fields) bytes() []byte { return f.take(f.number()) }
 
 func appendBytes[T string | []byte](dst []byte, b T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)

@@ -3,6 +3,8 @@ package wire
 import (
 	"bytes"
 	"encoding/binary"
+
+	"peregrine/internal/base/fields"
 )
 
 // Outcome is what happened to a message. Its numeric values are persisted.
@@ -143,26 +145,26 @@ func (r *ResultReader) Next() Result {
 		}
 		return r.last
 	}
-	f := fields{rest: r.Bytes}
+	f := fields.Reader{Rest: r.Bytes}
 	previous := r.last
-	r.last = Result{Outcome: Outcome(f.byte()), Answer: Answer(f.byte())}
-	count := f.number()
-	r.last.Seq = f.number()
+	r.last = Result{Outcome: Outcome(f.Byte()), Answer: Answer(f.Byte())}
+	count := f.Number()
+	r.last.Seq = f.Number()
 	if r.last.Outcome == repeated {
 		r.last = previous
 	}
 	if count > 0 {
 		r.left = count - 1
-	} else if !f.bad {
-		d := &Details{Body: f.bytes(), Reason: string(f.bytes()), Subject: string(f.bytes()), TraceError: string(f.bytes())}
-		d.Nobody = f.byte() != 0
-		for range min(f.number(), earlierMax) {
-			d.Earlier = append(d.Earlier, f.bytes())
+	} else if !f.Failed() {
+		d := &Details{Body: f.Bytes(), Reason: string(f.Bytes()), Subject: string(f.Bytes()), TraceError: string(f.Bytes())}
+		d.Nobody = f.Byte() != 0
+		for range min(f.Number(), earlierMax) {
+			d.Earlier = append(d.Earlier, f.Bytes())
 		}
 		r.last.Details = d
 	}
-	r.Bytes = f.rest
-	if f.bad {
+	r.Bytes = f.Rest
+	if f.Failed() {
 		*r = ResultReader{}
 	}
 	return r.last
