@@ -153,7 +153,8 @@ func TestScrubRate(t *testing.T) {
 		}
 	}
 	must(t, w.pass(2*time.Minute))
-	_, live := st.Messages.Utilization()
+	msgs, live := st.Messages.Held()
+	live += 10 * msgs // a record without a header is larger than its reported size
 	if total() < int64(live) {
 		t.Errorf("%d bytes read of %d", total(), live)
 	}

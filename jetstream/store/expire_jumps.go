@@ -13,7 +13,7 @@ import (
 //
 //	wheel ─ due only because of a jump ─▶ overdue (the same deadline), extended (the real one) ─▶ removed
 
-// FollowJumps makes Expire and NextExpiry allow for the jumps of their clock. The stream keeps jumps.
+// FollowJumps makes Expire and NextExpiryAt allow for the jumps of their clock. The stream keeps jumps.
 func (s *Writer) FollowJumps(jumps *clock.Jumps) { s.expiry.jumps = jumps }
 
 // corrected returns the timestamp that a message would have if the clock had jumped before it was stored.

@@ -121,7 +121,7 @@ func TestLossEndsAsItsMessageWould(t *testing.T) {
 		l.newest(want, true)
 	}
 	expire := func(s *Messages) {
-		at, _, _ := s.NextExpiry()
+		at, _, _ := s.expiry.nextExpiry()
 		s.Expire(at, 100)
 	}
 	f("[1 3 0 5]", expire)

@@ -278,7 +278,7 @@ func b2i(b bool) int {
 }
 
 func (p *pair) nextExpiry() {
-	at, some, err := p.s.NextExpiry()
+	at, some, err := p.s.expiry.nextExpiry()
 	p.same(err, nil)
 	for _, m := range p.m.msgs {
 		d, ok := m.deadline()

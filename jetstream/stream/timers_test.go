@@ -23,7 +23,7 @@ func (h *harness) rests() {
 		if at := h.s.NextTick(); at <= h.now {
 			h.t.Fatalf("a tick at %d leaves something due at %d", h.now, at)
 		}
-		if at, some, _ := h.s.messages.NextExpiry(); some && at <= h.now {
+		if at, some, _ := h.s.messages.NextExpiryAt(h.now); some && at <= h.now {
 			h.t.Fatalf("an expiry at %d leaves something due at %d", h.now, at)
 		}
 	}
