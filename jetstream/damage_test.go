@@ -158,7 +158,7 @@ func (d *damageTest) fill(r storeReader) {
 	}
 	d.withAsset("S", func(a *engine.StreamAsset) {
 		d.block = fmt.Sprintf("streams/%016x/messages/00000000.0.blk", uint64(a.ID()))
-		a.Messages.LimitBlocks(1)
+		a.Messages.Compactor().LimitBlocks(1)
 		m := store.Message{Subject: []byte(damageSubject(damageLast)), Payload: []byte(damagePayload(damageLast))}
 		m.Time = time.Now().UnixNano()
 		if _, err := a.Messages.Append(&m); err != nil {

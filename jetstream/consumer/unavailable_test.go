@@ -53,7 +53,7 @@ func (b *outageBench) wait(d time.Duration) {
 // during runs f while the indexes of all messages but the last one are unavailable, and then lets the consumer catch up.
 func (b *outageBench) during(f func()) {
 	b.t.Helper()
-	b.msgs.Checkpoint()
+	b.msgs.Checkpoints().Request()
 	for j := b.msgs.Work(); j != nil; j = b.msgs.Work() {
 		j.Run()
 		b.msgs.Finish(j)

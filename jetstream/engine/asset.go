@@ -235,9 +235,9 @@ func (st *StreamAsset) begin() {
 		st.group.proposeAll()
 	}
 	if st.shard.closing {
-		st.Messages.LastCheckpoint()
+		st.Messages.Checkpoints().RequestLast()
 	} else {
-		st.Messages.Checkpoint()
+		st.Messages.Checkpoints().Request()
 	}
 }
 
@@ -258,7 +258,7 @@ func (st *StreamAsset) job() *store.Job {
 }
 
 func (st *StreamAsset) finish(j *store.Job) { st.Messages.Finish(j) }
-func (st *StreamAsset) unfinished() bool    { return st.Messages.Pending() }
+func (st *StreamAsset) unfinished() bool    { return st.Messages.Checkpoints().Pending() }
 func (st *StreamAsset) stopped() error      { return st.Messages.Stopped() }
 func (st *StreamAsset) stop(err error)      { st.Messages.Stop(err) }
 func (st *StreamAsset) close()              { st.Messages.Close() }
@@ -266,9 +266,9 @@ func (st *StreamAsset) close()              { st.Messages.Close() }
 func (st *StreamAsset) full() bool { return st.Messages.Full() }
 func (st *StreamAsset) room()      { st.Messages.Room() }
 
-func (st *StreamAsset) stale() bool { return st.Messages.Stale() }
+func (st *StreamAsset) stale() bool { return st.Messages.Checkpoints().Stale() }
 
-func (st *StreamAsset) scrub(sc *store.Scrub) *store.Job { return st.Messages.Scrub(sc) }
+func (st *StreamAsset) scrub(sc *store.Scrub) *store.Job { return st.Messages.Repairer().Scrub(sc) }
 
 func (c *ConsumerAsset) commit()             { c.State.Commit() } // an error means that it has stopped, which is known already
 func (c *ConsumerAsset) begin()              { c.State.Checkpoint() }

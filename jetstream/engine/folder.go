@@ -201,7 +201,7 @@ func (e *Engine) folderJob(st *StreamAsset, position commitlog.Position) func() 
 	visible := st.unfiled.visible
 	create := func() error { return e.fs.SyncDir(dir) }
 	if !visible {
-		create = st.Messages.FirstState(uint64(position))
+		create = st.Messages.Checkpoints().FirstState(uint64(position))
 	}
 	return func() error {
 		if err := e.verify(); err != nil {

@@ -94,7 +94,7 @@ func (g *Group) install(c *groupContent) {
 
 func (c *groupContent) limitBlocks() {
 	block, _ := c.group.host.sizeLimits()
-	c.messages.LimitBlocks(block)
+	c.messages.Compactor().LimitBlocks(block)
 }
 
 // consumerLog is the consumer of a group as the store.Log of its state, which has no files.

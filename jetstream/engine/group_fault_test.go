@@ -188,7 +188,7 @@ func TestDamagedMessageIsNeverReplicated(t *testing.T) {
 			flip(t, m.n.disk, streamsDir, "damaged")
 			find(c, m)
 			c.until("the wish for a patch", func() bool {
-				return m.g.Stream().Messages.Wants(1) && (m.g.Leads() || m.g.Committed())
+				return m.g.Stream().Messages.Repairer().Wants(1) && (m.g.Leads() || m.g.Committed())
 			})
 			var message store.Message
 			peer := c.follower(1)

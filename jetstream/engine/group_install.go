@@ -159,7 +159,7 @@ func (in *Intake) due() bool {
 		return false
 	case in.state == installFreeing:
 		told := !g.hasPartial() || (g.app != (noApp{}) && !st.busy && !in.awaitsAssignment()) // the application names the living replicas
-		return told && !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
+		return told && !st.want && g.next == nil && g.captured == nil && !st.Messages.Checkpoints().Pending()
 	case in.state == installReceiving:
 		return in.fresh || (in.complete && !st.busy) || in.err != nil || g.host.closing() || st.keepsLog()
 	}

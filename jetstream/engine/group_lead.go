@@ -114,7 +114,7 @@ func (c *groupContent) Append(kind uint8, head, body []byte) {
 func (c *groupContent) Unreadable(err error, damaged bool) {
 	if c.live {
 		if damaged && c.group.repairs() {
-			c.group.Examine(c.messages.Suspect())
+			c.group.Examine(c.messages.Repairer().Suspect())
 		}
 		c.group.unreadable(err, damaged)
 	}

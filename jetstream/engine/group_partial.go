@@ -49,12 +49,14 @@ func (in *Intake) awaitsAssignment() bool {
 	return in.group.app.Unassigned() && left > 0 && left <= assignmentWait // the clock may be set back
 }
 
-func (g *Group) hasPartial() bool { return g.thawPartial != nil || g.content.messages.HasPartial() }
+func (g *Group) hasPartial() bool {
+	return g.thawPartial != nil || g.content.messages.Checkpoints().HasPartial()
+}
 
 func (g *Group) dropPartial() {
 	g.thawPartial = nil
-	if g.content.messages.HasPartial() {
-		g.content.messages.DropPartial()
+	if g.content.messages.Checkpoints().HasPartial() {
+		g.content.messages.Checkpoints().DropPartial()
 		g.wantCheckpoint()
 	}
 }
@@ -80,14 +82,14 @@ func (in *Intake) saveProgress() {
 	g := in.group
 	st := in.group.stream
 	if in.unsaved == 0 || in.state != installReceiving || in.complete || in.err != nil || g.long != nil || st.paused() ||
-		st.Messages.SavingPartial() {
+		st.Messages.Checkpoints().SavingPartial() {
 		return
 	}
 	_, held := st.Messages.Held()
 	if now := g.host.now(); in.unsaved >= in.unsavedMax() || now-in.savedAt >= partialTime+int64(held/16) {
 		in.unsaved = 0
 		in.savedAt = now
-		st.Messages.SavePartial(in.base, g.raft.Roster())
+		st.Messages.Checkpoints().SavePartial(in.base, g.raft.Roster())
 		g.host.enqueue(st)
 		in.wake()
 	}
@@ -129,7 +131,7 @@ var errPartialOutdated = errors.New("the stream or its replicas have changed sin
 
 func (g *Group) partialOpener() func() (*store.Messages, error) {
 	if !g.InMemory() {
-		return g.stream.Messages.OpenPartial(g.raft.Roster())
+		return g.stream.Messages.Checkpoints().OpenPartial(g.raft.Roster())
 	}
 	thaw, fits, o := g.thawPartial, g.partialLiveReplicas == g.raft.Roster(), g.options.Options
 	_, base := g.stream.Messages.Bounds()

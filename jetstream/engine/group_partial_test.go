@@ -18,7 +18,9 @@ func TestBrokenSnapshotGoesOnBehindItsMessages(t *testing.T) {
 		}
 		c.slow = true
 		in := m.g.snapshotInstall
-		c.until("a partial state", func() bool { return !in.fresh && in.unsaved == 0 && !m.g.Stream().Messages.SavingPartial() })
+		c.until("a partial state", func() bool {
+			return !in.fresh && in.unsaved == 0 && !m.g.Stream().Messages.Checkpoints().SavingPartial()
+		})
 		_, reached := m.g.Stream().Messages.Bounds()
 		m.n.isolate(true)
 		c.until("a reload", func() bool { return m.replaced > 0 })

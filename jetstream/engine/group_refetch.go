@@ -53,7 +53,7 @@ func (g *Group) advanceRefetch() {
 	switch st := g.stream; {
 	case g.refetch != nil && st.keepsLog() && g.host.logWaits(g.stream):
 		g.Abandon(errRefetchLog)
-	case g.examining.incomplete && !g.Leads() && g.snapshotInstall == nil && !st.want && !st.paused() && !st.Messages.Pending():
+	case g.examining.incomplete && !g.Leads() && g.snapshotInstall == nil && !st.want && !st.paused() && !st.Messages.Checkpoints().Pending():
 		g.reload()
 	}
 }
@@ -61,7 +61,7 @@ func (g *Group) advanceRefetch() {
 // Wanted returns the first n messages for Patch.
 func (g *Group) Wanted(n int) (list []store.Seq) {
 	if g.refetch == nil {
-		return g.stream.Messages.Wanted(0, n)
+		return g.stream.Messages.Repairer().Wanted(0, n)
 	}
 	g.refetch.missing.Each(0, math.MaxInt64, func(r seqset.Range) bool {
 		for seq := r.First; seq <= r.Last && len(list) < n; seq++ {

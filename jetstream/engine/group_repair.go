@@ -84,7 +84,7 @@ func (g *Group) examine() {
 		e.scrub = store.ScrubAround(e.suspects[0])
 		e.of = st.Messages
 	}
-	if j := st.Messages.Scrub(e.scrub); j != nil {
+	if j := st.Messages.Repairer().Scrub(e.scrub); j != nil {
 		g.host.runScrub(st, j, e.scrub)
 		return
 	}
@@ -105,7 +105,7 @@ func (g *Group) examine() {
 	}
 }
 
-// Patch is store.Messages.Patch for messages that another replica has committed. A replica that is ahead may have other
+// Patch is store.Repairer.Patch for messages that another replica has committed. A replica that is ahead may have other
 // messages under their sequences, so it takes none. Without records, Patch only lets the store continue after removals.
 func (g *Group) Patch(records []byte) (taken int, err error) {
 	if g.refetch != nil {
@@ -114,7 +114,7 @@ func (g *Group) Patch(records []byte) (taken int, err error) {
 	if !g.content.live || (!g.Leads() && !g.Committed()) {
 		return 0, nil
 	}
-	taken, err = g.content.messages.Patch(records)
+	taken, err = g.content.messages.Repairer().Patch(records)
 	g.host.enqueue(g.stream)
 	return taken, err
 }

@@ -118,7 +118,7 @@ func (g *Group) refuseSnapshot(total, held uint64) {
 		return
 	}
 	free, reserve := g.host.diskSpace()
-	usage := g.stream.Messages.Usage()
+	usage := g.stream.Messages.Compactor().Usage()
 	needed := float64(total) * 1.125 * float64(usage.Live) / float64(max(held, 1)) // its files may be compressed
 	outdated := needed+1.5*float64(reserve) <= float64(free+usage.Live+usage.Dead)
 	if outdated && uint64(free) < 2*held && (g.host.diskFull() || r.outgrown != 0) {

@@ -278,12 +278,12 @@ func (s *Shard) filesChecked(n *fileCheck) {
 		s.enqueue(a)
 	}
 	if own.Stateless {
-		st.Messages.Restate()
+		st.Messages.Checkpoints().RecreateState()
 		again(&st.asset)
 	}
 	for _, id := range slices.Sorted(maps.Keys(consumers)) {
 		if c := st.consumers[id]; c != nil && c.owner != nil && consumers[id].Stateless {
-			c.State.Restate()
+			c.State.RecreateState()
 			again(&c.asset)
 		}
 	}

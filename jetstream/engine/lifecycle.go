@@ -73,7 +73,7 @@ func (a *asset) own() { a.owner = a.shard.writer.out.Owner(commitlog.OwnerID(a.i
 
 // join adds a stream to the shard.
 func (s *Shard) join(st *StreamAsset) {
-	st.Messages.LimitBlocks(s.engine.blockMax())
+	st.Messages.Compactor().LimitBlocks(s.engine.blockMax())
 	s.streams[st.id] = st
 	st.rank = len(s.list)
 	s.list = append(s.list, st)

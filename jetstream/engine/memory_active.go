@@ -13,7 +13,7 @@ const (
 	mergeMin  = 128 << 10
 )
 
-// mergeMax returns the value for store.Messages.LimitMerges.
+// mergeMax returns the value for store.Compactor.LimitMerges.
 func (e *Engine) mergeMax() int {
 	b := e.options.Budget
 	if !b.Hard() {

@@ -64,7 +64,7 @@ func pausedPurge(t *testing.T, crash bool) {
 	}
 	must(t, w.settle())
 	must(t, w.settle())
-	if held, _ := st.Messages.Held(); held != left || st.saved == 0 || st.Messages.Stale() {
-		t.Errorf("afterwards: %d messages, checkpoint at %d, stale %t", held, st.saved, st.Messages.Stale())
+	if held, _ := st.Messages.Held(); held != left || st.saved == 0 || st.Messages.Checkpoints().Stale() {
+		t.Errorf("afterwards: %d messages, checkpoint at %d, stale %t", held, st.saved, st.Messages.Checkpoints().Stale())
 	}
 }

@@ -45,7 +45,7 @@ type streamSpace struct {
 	still    uint8 // number of timed surveys without a change, up to calmSurveys
 	light    bool  // it has logged less than calmBytes between the last two of those
 	futile   bool  // a sweep has ended and nothing has changed since
-	share    uint8 // of its sweep, see store.Messages.Reclaim; 0: none
+	share    uint8 // of its sweep, see store.Compactor.Reclaim; 0: none
 	logged   int   // bytes of records since the last timed survey
 }
 
@@ -155,11 +155,11 @@ func (r *reclaimer) survey(now int64, timed, alarm bool) {
 			}
 		}
 		if changed := p.measured != st.marked; !st.paused() && (changed || !p.known || p.usage.Garbage != st.Messages.Garbage()) {
-			p.usage = st.Messages.Usage()
+			p.usage = st.Messages.Compactor().Usage()
 			p.measured = st.marked
 			p.known = true
 			p.futile = p.futile && !changed
-			st.Messages.LimitBlocks(blockMax)
+			st.Messages.Compactor().LimitBlocks(blockMax)
 		}
 		p.futile = p.futile && !alarm
 		dead += p.usage.Dead
@@ -246,7 +246,8 @@ func (r *reclaimer) chooseSweeps(now int64, lowSpace bool) {
 // advanceSweeps removes the sweeps that have ended, and begins others.
 func (r *reclaimer) advanceSweeps(now int64) {
 	r.sweeping = slices.DeleteFunc(r.sweeping, func(st *StreamAsset) bool {
-		if !st.removed && st.stopped() == nil && (st.Messages.Reclaiming() || st.want || st.queued || st.busy) && st.space.share != 0 {
+		if !st.removed && st.stopped() == nil && st.space.share != 0 &&
+			(st.Messages.Compactor().Reclaiming() || st.want || st.queued || st.busy) {
 			return false
 		}
 		st.space.share = 0
@@ -271,7 +272,7 @@ func (r *reclaimer) advanceSweeps(now int64) {
 		if !p.light && p.still == 0 {
 			p.share = lowSpaceShare + lowSpaceShare/4
 		}
-		st.Messages.Reclaim(int(p.share))
+		st.Messages.Compactor().Reclaim(int(p.share))
 		r.sweeping = append(r.sweeping, st)
 		s.enqueue(&st.asset)
 		s.bell.Ring()
@@ -284,7 +285,7 @@ func (r *reclaimer) advanceSweeps(now int64) {
 func (r *reclaimer) sweep(st *StreamAsset) *store.Job {
 	p := &st.space
 	if r.shard.closing {
-		st.Messages.Reclaim(0)
+		st.Messages.Compactor().Reclaim(0)
 		return nil
 	}
 	if st.Messages.Garbage() >= r.garbageMax(st) {
@@ -294,7 +295,7 @@ func (r *reclaimer) sweep(st *StreamAsset) *store.Job {
 	if p.share == 0 {
 		return nil
 	}
-	if st.Messages.Reclaiming() {
+	if st.Messages.Compactor().Reclaiming() {
 		if j := st.Messages.Work(); j != nil {
 			return j
 		}

@@ -253,7 +253,7 @@ func TestCrashWhileReclaiming(t *testing.T) {
 		before := sizeOf(t, disk, logDir)
 		next = 0
 		must(t, w.pass(10*time.Second))
-		u, log := st.Messages.Usage(), sizeOf(t, disk, logDir)
+		u, log := st.Messages.Compactor().Usage(), sizeOf(t, disk, logDir)
 		if u.Dead+u.Garbage > wasteMin || log > 2*w.options.Log.SegmentBytesMin+8<<10 || before < 4*log {
 			t.Errorf("after %d crashes: %+v, the log has %d of %d bytes", crashes, u, log, before)
 		}

@@ -102,7 +102,7 @@ func (w *growth) obstacle(now int64) error {
 func (w *growth) ready() bool {
 	s := w.shard
 	st := w.stream
-	if !s.engine.catalog.clustered() || st.Messages.Pending() || st.busy {
+	if !s.engine.catalog.clustered() || st.Messages.Checkpoints().Pending() || st.busy {
 		return false
 	}
 	for _, c := range st.consumers {

@@ -68,7 +68,7 @@ func (s *Shard) start(a *asset) {
 		a.store.commit()
 	}
 	if st := a.stream; st != nil && !going {
-		st.Messages.LimitMerges(s.engine.mergeMax())
+		st.Messages.Compactor().LimitMerges(s.engine.mergeMax())
 		if j := s.reclaimer.sweep(st); j != nil {
 			s.runJob(a, j)
 			return

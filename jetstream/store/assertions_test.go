@@ -28,7 +28,7 @@ func TestSequenceInvariantsStopTheStream(t *testing.T) {
 			return err != nil
 		},
 		"checkpoint": func(s *Messages) bool {
-			s.Checkpoint()
+			s.Checkpoints().Request()
 			return s.Work() == nil
 		},
 	} {

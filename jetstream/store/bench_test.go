@@ -107,7 +107,7 @@ func BenchmarkOpen(b *testing.B) {
 	for i := range n {
 		s.Append(message(128, i%20_000))
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	for j := s.Work(); j != nil; j = s.Work() {
 		j.Run()
 		s.Finish(j)
@@ -161,7 +161,7 @@ func TestIdleMemory(t *testing.T) {
 		for k := range 20 {
 			s.Append(message(128, k%4))
 		}
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		for j := s.Work(); j != nil; j = s.Work() {
 			j.Run()
 			s.Finish(j)

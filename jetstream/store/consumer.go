@@ -113,7 +113,7 @@ func (c *ConsumerState) Stop(err error) {
 	}
 }
 
-// Stale is like Messages.Stale. One checkpoint is enough to end it.
+// Stale is like Checkpointer.Stale. One checkpoint is enough to end it.
 func (c *ConsumerState) Stale() bool { return c.stopped == nil && c.stale }
 
 // Checkpointing reports whether a checkpoint is in progress.

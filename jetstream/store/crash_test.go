@@ -59,7 +59,7 @@ func (pl *play) run(seed uint64, below *vfs.Mem, hook vfs.Hook) error {
 		}
 		pl.w.log.committed = pl.w.log.End()
 		if r.IntN(8) == 0 {
-			s.Checkpoint()
+			s.Checkpoints().Request()
 		}
 		for range r.IntN(4) {
 			if j := s.Work(); j != nil {
@@ -167,7 +167,7 @@ func (pl *play) verify(disk *vfs.Mem, r *rand.Rand) error {
 			}
 		}
 		pl.doubt = nil
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		pl.w.settle(s)
 		if s.Stopped() != nil {
 			return s.Stopped()
@@ -291,7 +291,7 @@ func mendScenario(t *testing.T, lose bool, skip func(vfs.Call) bool) error {
 		})
 		if s, _, err := Open(o, files); err == nil {
 			opened = true
-			s.Checkpoint()
+			s.Checkpoints().Request()
 			for runJob(s) {
 			}
 			s.Close()
@@ -405,8 +405,8 @@ func compactScenario(skip func(vfs.Call) bool) (failed error) {
 	}
 	s.seal(s.blocks[0])
 	work := func() {
-		s.Checkpoint()
-		for runJob(s) || s.Pending() {
+		s.Checkpoints().Request()
+		for runJob(s) || s.Checkpoints().Pending() {
 			log.committed = log.End()
 		}
 	}
@@ -443,7 +443,7 @@ func partialScenario(skip func(vfs.Call) bool) error {
 		return err
 	}
 	log.committed = log.End()
-	s.SavePartial(0, 7)
+	s.Checkpoints().SavePartial(0, 7)
 	for runJob(s) {
 	}
 	_, _, err = readPartial(Files{FS: disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), Dir: "s"}, Key{}, 0)
@@ -510,8 +510,8 @@ func reopenScenario(skip func(vfs.Call) bool) error {
 	if _, err := s.Append(&Message{Subject: []byte("a"), Payload: []byte("x"), Time: 1}); err != nil {
 		return err
 	}
-	s.Checkpoint()
-	for runJob(s) || s.Pending() {
+	s.Checkpoints().Request()
+	for runJob(s) || s.Checkpoints().Pending() {
 		log.committed = log.End()
 	}
 	crashed := disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})

@@ -37,7 +37,7 @@ func filled(t testing.TB, seed uint64, keys []Key, compress bool) (*world, Optio
 		s.Remove(seq)
 		m.delete(seq)
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	w.settle(s)
 	s.Close()
 	w.disk = w.disk.Crash(r, vfs.CrashOptions{Survive: 1})
@@ -179,7 +179,7 @@ func TestLostStaysLost(t *testing.T) {
 		if bad != lost+1000*lost {
 			t.Fatalf("%d messages say that they are lost, %d on the way; want %d", bad%1000, bad/1000, lost)
 		}
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		w.settle(s)
 		s.Close()
 	}
@@ -221,7 +221,7 @@ func TestScrub(t *testing.T) {
 			t.Fatal(err)
 		}
 		var sc Scrub
-		for j := s.Scrub(&sc); j != nil; j = s.Scrub(&sc) {
+		for j := s.Repairer().Scrub(&sc); j != nil; j = s.Repairer().Scrub(&sc) {
 			j.Run()
 			s.Finish(j)
 		}
@@ -250,7 +250,7 @@ func TestKeyRotation(t *testing.T) {
 			t.Fatalf("keys %d: %v", i, err)
 		}
 		for range 3 {
-			s.Checkpoint()
+			s.Checkpoints().Request()
 			w.settle(s)
 		}
 		s.Close()
@@ -284,7 +284,7 @@ func TestErase(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	w.settle(s)
 	if err := s.Erase(seq); err != nil {
 		t.Fatal(err)
@@ -293,7 +293,7 @@ func TestErase(t *testing.T) {
 		t.Fatal("nothing is to be overwritten")
 	}
 	for range 3 {
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		w.settle(s)
 	}
 	s.Close()
@@ -356,7 +356,7 @@ func TestConcurrentReaders(t *testing.T) {
 			jobs = nil
 		}
 		if r.IntN(50) == 0 {
-			s.Checkpoint()
+			s.Checkpoints().Request()
 		}
 		if r.IntN(50) == 0 {
 			s.Trim(0)
@@ -455,7 +455,7 @@ func TestMisplacedBlocks(t *testing.T) {
 		}
 		m.appendAt(msg)
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	w.settle(s)
 	s.Close()
 	w.disk = w.disk.Crash(p.r, vfs.CrashOptions{})

@@ -79,7 +79,7 @@ func TestDirect(t *testing.T) {
 		s.Trim(0)
 		checkDirect(t, s, last)
 		if round%3 == 2 {
-			s.Checkpoint()
+			s.Checkpoints().Request()
 			log.committed = log.End()
 			for runJob(s) {
 			}
@@ -104,7 +104,7 @@ func TestDirect(t *testing.T) {
 		})
 		checkDirect(t, s, last)
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	log.committed = log.End()
 	for runJob(s) {
 	}
@@ -235,7 +235,7 @@ func TestScrubAfterReplay(t *testing.T) {
 	}
 	small(s)
 	s.seal(s.blocks[0])
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	log.committed = log.End()
 	for runJob(s) {
 	}
@@ -251,9 +251,9 @@ func TestScrubAfterReplay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	log.committed = log.End()
-	for s.Pending() && runJob(s) { // small blocks are not merged yet
+	for s.Checkpoints().Pending() && runJob(s) { // small blocks are not merged yet
 	}
 	b := s.blocks[len(s.blocks)-1]
 	if len(s.blocks) < 2 || b.id > s.blocks[len(s.blocks)-2].id {
@@ -272,7 +272,7 @@ func TestDirectNotReadAhead(t *testing.T) {
 	s, log, _, _, _ := directStream(t)
 	fillDirect(t, s, 40)
 	log.put()
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	log.committed = log.End()
 	for runJob(s) {
 	}
@@ -355,7 +355,7 @@ func TestCompressionChangesBetweenJobs(t *testing.T) {
 		}
 		log.put()
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	log.committed = log.End()
 	for runJob(s) {
 	}

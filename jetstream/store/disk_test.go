@@ -27,7 +27,7 @@ func onDisk(t *testing.T, n int) (s *Messages, o Options, f Files, root string) 
 			t.Fatal(err)
 		}
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	for j := s.Work(); j != nil; j = s.Work() {
 		j.Run()
 		s.Finish(j)
@@ -104,9 +104,9 @@ func TestColumnsInParts(t *testing.T) {
 			}
 		}
 		if i == checkpoints-1 {
-			s.LastCheckpoint()
+			s.Checkpoints().RequestLast()
 		} else {
-			s.Checkpoint()
+			s.Checkpoints().Request()
 		}
 		for runJob(s) {
 		}
@@ -139,7 +139,7 @@ func TestSavedBlocks(t *testing.T) {
 	s, _, _, _ := onDisk(t, 3000)
 	defer s.Close()
 	checkpoint := func() {
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		for runJob(s) {
 		}
 	}
@@ -169,7 +169,7 @@ func TestFirstKeyBehindSealedBlock(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.seal(s.blocks[0])
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	for runJob(s) {
 	}
 	s.Close()
@@ -181,8 +181,8 @@ func TestFirstKeyBehindSealedBlock(t *testing.T) {
 	if _, err := s.Append(message(100, 1)); err != nil {
 		t.Fatal(err)
 	}
-	for n := 0; s.Stale(); n++ {
-		if s.Checkpoint(); n == 10 {
+	for n := 0; s.Checkpoints().Stale(); n++ {
+		if s.Checkpoints().Request(); n == 10 {
 			t.Fatal("the stream is still not as it should be")
 		}
 		for range 20 {

@@ -57,9 +57,9 @@
 //	  expiry        removes messages by age and TTL                         expire.go, expire_jumps.go
 //	  replayer      applies the records of a log, a leader or a Pin         journal.go
 //	Messages        maintains the files (I2, I3)
-//	  checkpointer  writes and reads the state                              checkpoint.go, state.go
-//	  compactor     rewrites blocks                                         compact.go, reclaim.go
-//	  repairer      finds damage, and replaces or gives up messages         scrub.go, patch.go
+//	  Checkpointer  writes and reads the state                              checkpoint.go, state.go
+//	  Compactor     rewrites blocks                                         compact.go, reclaim.go
+//	  Repairer      finds damage, and replaces or gives up messages         scrub.go, patch.go
 //
 // A stream in memory has only the parts of Queries and Writer. Every read of a block goes through a blockSource (blockfolder.go).
 //

@@ -28,9 +28,9 @@ func TestCheckpointWaitsForTheChunksOfEntries(t *testing.T) {
 			j.Run()
 			s.Finish(j)
 		}
-		return s.Pending()
+		return s.Checkpoints().Pending()
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	if !work() {
 		t.Error("the checkpoint has not waited")
 	}

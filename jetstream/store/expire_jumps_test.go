@@ -29,7 +29,7 @@ func TestCheckpointHasTheDeadlinesThatAJumpExtends(t *testing.T) {
 		t.Errorf("the next expiry is at %d", at)
 	}
 	s.Remove(2)
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	w.settle(s)
 	left(start+jump+10e9, 0)
 	s.Close()

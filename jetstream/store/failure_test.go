@@ -29,7 +29,7 @@ func TestWipedFileIsNoDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	finishJobs(s)
 	s.Trim(0)
 	if view, err = s.View(2); err != nil {
@@ -40,7 +40,7 @@ func TestWipedFileIsNoDamage(t *testing.T) {
 	}
 	s.Wipe()
 	for range 3 {
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		finishJobs(s)
 	}
 	if !errors.Is(loadErr, ErrNotFound) {

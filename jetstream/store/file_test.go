@@ -150,7 +150,7 @@ func TestFileModel(t *testing.T) {
 			clean := r.IntN(2) == 0
 			p.did = fmt.Sprintf("reopen, clean %v, %v survives", clean, survive)
 			if clean {
-				p.s.Checkpoint()
+				p.s.Checkpoints().Request()
 				w.settle(p.s)
 				p.s.Close()
 			}
@@ -177,7 +177,7 @@ func TestFileModel(t *testing.T) {
 			case 0, 1, 2, 3:
 				w.work(p.s)
 			case 4:
-				p.s.Checkpoint()
+				p.s.Checkpoints().Request()
 			case 5:
 				p.s.Trim(r.IntN(2) * 1000)
 			case 6, 7:

@@ -27,7 +27,7 @@ func TestSearchByTimeReadsLittle(t *testing.T) {
 			}
 		}
 		s.SealActive()
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		for runJob(s) {
 		}
 		s.cache.evictTo(0, nil)

@@ -31,11 +31,7 @@ func New(o Options, f Files, identity uint64) (*Messages, error) {
 // FirstState returns a function that makes the folder of a stream from New, with the state that
 // the stream had then. A replay of that state begins at position. Any goroutine may call the
 // function, and again after an error. The folder above must exist.
-func (s *Messages) FirstState(position uint64) func() error {
-	return s.checkpoints.firstState(position)
-}
-
-func (cp *checkpointer) firstState(position uint64) func() error {
+func (cp *Checkpointer) FirstState(position uint64) func() error {
 	s := cp.stream
 	body := binary.AppendUvarint(binary.AppendUvarint(nil, s.identity), position)
 	content, err := s.encodeState(append(body, cp.initial...), 1)
@@ -110,13 +106,11 @@ func (s *Messages) Compare(c *Census) error {
 	return nil
 }
 
-// Restate makes the next checkpoint create the files of the state anew.
-func (s *Messages) Restate() { s.checkpoints.recreate() }
+// RecreateState makes the next checkpoint create the files of the state anew.
+func (cp *Checkpointer) RecreateState() { cp.proven, cp.stream.stale = false, true }
 
-func (cp *checkpointer) recreate() { cp.proven, cp.stream.stale = false, true }
-
-// Restate is like that of Messages.
-func (c *ConsumerState) Restate() { c.proven, c.stale = false, true }
+// RecreateState makes the next checkpoint create the consumer's files anew.
+func (c *ConsumerState) RecreateState() { c.proven, c.stale = false, true }
 
 // createFolder creates the stream's folder. After a crash, either the folder
 // exists with both copies of the state, or it does not exist.

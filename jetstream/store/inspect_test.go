@@ -68,14 +68,14 @@ func TestInspectSound(t *testing.T) {
 				s.Remove(Seq(1 + r.IntN(int(s.last))))
 			}
 			if r.IntN(10) == 0 {
-				s.Checkpoint()
+				s.Checkpoints().Request()
 			}
 			w.work(s)
 			if in := inspected(t, w, w.disk, Inspector{}); worst(in.Findings) > Note {
 				t.Fatalf("findings %v", in.Findings)
 			}
 		}
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		w.settle(s)
 		subjects, live := map[string]bool{}, 0
 		in := inspected(t, w, w.disk, Inspector{Record: func(_ string, _ int64, m *Message, alive bool) error {

@@ -15,7 +15,7 @@ func TestInvariantsAreAsserted(t *testing.T) {
 	}
 	early := &checkpoint{position: 1}
 	checkpoint := func(s *Messages) {
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		finishJobs(s)
 	}
 	add := func(s *Messages) { s.Append(&Message{Subject: []byte("s.0")}) }

@@ -25,13 +25,6 @@ func (j *Job) Run() { j.err = j.run(j) }
 // Err returns the error of Run.
 func (j *Job) Err() error { return j.err }
 
-// Pending reports whether a requested checkpoint is not complete yet.
-func (s *Messages) Pending() bool { return s.checkpoints.pending() }
-
-func (cp *checkpointer) pending() bool {
-	return cp != nil && cp.stream.stopped == nil && (cp.want || cp.next != nil || cp.stream.busy != nil)
-}
-
 // Work returns the next job, or nil if there is none or if one is running. If a
 // checkpoint is pending, nil can also mean that the log must commit more first.
 func (s *Messages) Work() *Job {

@@ -176,7 +176,7 @@ const magicLosses = 0x534c4750 // "PGLS"
 
 // lossSection returns the part of a state that has the losses, or nil. Shape: magic u32 | length uvarint | list.
 // A state that replaces the file of version 0.4 has the section even if it is empty, so that a crash cannot revive the file.
-func (cp *checkpointer) lossSection() []byte {
+func (cp *Checkpointer) lossSection() []byte {
 	list := slices.Concat(cp.stream.storedLosses()...)
 	if len(list) == 0 && !cp.stream.losses.filed {
 		return nil
@@ -185,7 +185,7 @@ func (cp *checkpointer) lossSection() []byte {
 }
 
 // takeLosses reads the result of lossSection, if the state has one.
-func (cp *checkpointer) takeLosses(r *fields.Reader) {
+func (cp *Checkpointer) takeLosses(r *fields.Reader) {
 	if cp.hadLosses = len(r.Rest) > 4 && little.Uint32(r.Rest) == magicLosses; cp.hadLosses {
 		r.Take(4)
 		if list := r.Bytes(); !r.Failed() && cp.stream.applyLosses(list) != nil {

@@ -71,7 +71,7 @@ func (l *lossTest) put(key, value string, ttl uint32) {
 
 func (l *lossTest) restart(checkpoint bool) {
 	for i := 0; checkpoint && i < 3; i++ {
-		l.s.Checkpoint()
+		l.s.Checkpoints().Request()
 		l.w.settle(l.s)
 	}
 	l.s.Close()
@@ -206,7 +206,7 @@ func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
 	l.s = s
 	for _, accepted := range []Seq{0, 3, 4} {
 		s.AcceptLoss(accepted)
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		l.w.settle(s)
 		files.FS = l.w.disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
 		after, _, err := Open(Options{}, files)

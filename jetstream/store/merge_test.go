@@ -18,7 +18,7 @@ func TestMergesStayWithinTheirLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	s.LimitMerges(limit)
+	s.Compactor().LimitMerges(limit)
 	const blocks = 200
 	for i := range blocks {
 		if _, err := s.Append(&Message{Time: int64(i), Subject: fmt.Appendf(nil, "s.%01000d", i)}); err != nil {
@@ -31,7 +31,7 @@ func TestMergesStayWithinTheirLimit(t *testing.T) {
 		if got := s.Footprint().Columns; got != columns {
 			t.Fatalf("the footprint has %d bytes of columns after seal %d, want %d", got, i, columns)
 		}
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		for j := s.Work(); j != nil; j = s.Work() {
 			j.Run()
 			s.Finish(j)

@@ -24,7 +24,7 @@ func TestOldestBlockIsCompactedOnlyIfItHasGaps(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s.Checkpoint()
+		s.Checkpoints().Request()
 		for j := s.Work(); j != nil; j = s.Work() {
 			j.Run()
 			s.Finish(j)

@@ -32,10 +32,8 @@ type partial struct {
 var errPartial = fmt.Errorf("the partial state does not continue this stream: %w", ErrCorrupt)
 
 // SavePartial requests a partial state. Work returns the jobs for it. base is the last sequence of the last checkpoint.
-func (s *Messages) SavePartial(base Seq, label uint64) { s.checkpoints.savePartial(base, label) }
-
-func (cp *checkpointer) savePartial(base Seq, label uint64) {
-	if cp != nil && !cp.savingPartial() {
+func (cp *Checkpointer) SavePartial(base Seq, label uint64) {
+	if cp != nil && !cp.SavingPartial() {
 		p := &cp.partial
 		p.held, p.filed = true, true
 		p.request = fields.Append(nil, uint64(base), uint64(cp.stream.last), label)
@@ -43,27 +41,21 @@ func (cp *checkpointer) savePartial(base Seq, label uint64) {
 }
 
 // SavingPartial reports whether a requested partial state is not on disk yet.
-func (s *Messages) SavingPartial() bool { return s.checkpoints.savingPartial() }
-
-func (cp *checkpointer) savingPartial() bool { return cp != nil && cp.partial.request != nil }
+func (cp *Checkpointer) SavingPartial() bool { return cp != nil && cp.partial.request != nil }
 
 // HasPartial reports whether the stream keeps the files of a partial state.
-func (s *Messages) HasPartial() bool { return s.checkpoints.hasPartial() }
-
-func (cp *checkpointer) hasPartial() bool { return cp != nil && cp.partial.held }
+func (cp *Checkpointer) HasPartial() bool { return cp != nil && cp.partial.held }
 
 // DropPartial gives the partial state up. The next checkpoint removes its files, unless the stream uses them.
-func (s *Messages) DropPartial() { s.checkpoints.dropPartial() }
-
-func (cp *checkpointer) dropPartial() {
-	if cp.hasPartial() {
+func (cp *Checkpointer) DropPartial() {
+	if cp.HasPartial() {
 		cp.partial = partial{filed: true}
 		cp.stream.stale = true
 	}
 }
 
 // partialJob returns the next of the two jobs that save a partial state.
-func (cp *checkpointer) partialJob() *Job {
+func (cp *Checkpointer) partialJob() *Job {
 	p := &cp.partial
 	c := p.saving
 	head := slices.Clone(p.request)
@@ -126,7 +118,7 @@ func readPartial(files Files, key Key, base Seq) (label uint64, state []byte, er
 }
 
 // findPartial looks for a partial state while a replica opens.
-func (cp *checkpointer) findPartial() {
+func (cp *Checkpointer) findPartial() {
 	s := cp.stream
 	if _, replica := s.options.Log.(groupLog); !replica {
 		return
@@ -142,7 +134,7 @@ func (cp *checkpointer) findPartial() {
 }
 
 // claimStrays is tidyFolder for a folder with a partial state.
-func (cp *checkpointer) claimStrays() error {
+func (cp *Checkpointer) claimStrays() error {
 	s := cp.stream
 	l := s.blockFiles.newListing(s.blocks, s.nextBlock)
 	err := s.blockFiles.claimStrays(l)
@@ -153,11 +145,7 @@ func (cp *checkpointer) claimStrays() error {
 // OpenPartial returns a function that opens the partial state, if that has the label. Any goroutine may call the function
 // while this stream has no job. The result takes the place of this stream, and needs the rest of a Pin before its first
 // checkpoint. Errors: ErrCorrupt if the state does not fit or a file is damaged, and those of the file system.
-func (s *Messages) OpenPartial(label uint64) func() (*Messages, error) {
-	return s.checkpoints.openPartial(label)
-}
-
-func (cp *checkpointer) openPartial(label uint64) func() (*Messages, error) {
+func (cp *Checkpointer) OpenPartial(label uint64) func() (*Messages, error) {
 	s := cp.stream
 	p := newOnDisk(s.options, s.files)
 	base := s.last
@@ -195,7 +183,7 @@ func (cp *checkpointer) openPartial(label uint64) func() (*Messages, error) {
 
 // loadPartial reads the columns of all blocks. It reads the records of the one block to which the old state may have
 // written since.
-func (cp *checkpointer) loadPartial(base Seq) error {
+func (cp *Checkpointer) loadPartial(base Seq) error {
 	var r Report
 	s := cp.stream
 	if err := s.setKeys(); err != nil {

@@ -20,7 +20,7 @@ func numberedStream(t *testing.T, n int) *Messages {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	runJobs(s)
 	return s
 }
@@ -58,7 +58,7 @@ func TestPinKeepsOnlyTheFilesThatItHasNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyPin(t, p, to, func() {
-		from.Checkpoint()
+		from.Checkpoints().Request()
 		runJobs(from)
 		files, err := from.files.FS.List("s")
 		if kept := len(files) - len(stateNames); err != nil || kept != len(p.blocks) || from.Garbage() != 0 {

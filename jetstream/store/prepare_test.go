@@ -68,7 +68,7 @@ func TestRemovalsSurviveFailedReads(t *testing.T) {
 				t.Fatalf("step %d: the stream is %s, its replay %s", step, got, want)
 			}
 			readsLeft = 1 << 30
-			s.Checkpoint()
+			s.Checkpoints().Request()
 			finishJobs(s)
 			s.Trim(0)
 			s.Trim(0)

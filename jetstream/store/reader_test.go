@@ -44,7 +44,7 @@ func coldStream(t *testing.T, fsys vfs.FS, f Files, n int) *Messages {
 		}
 		runJob(s)
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	for runJob(s) {
 	}
 	s.Trim(0)

@@ -40,7 +40,7 @@ func TestMemoryOfOldRecordsIsReleased(t *testing.T) {
 				}
 			}
 			for range 3 {
-				s.Checkpoint()
+				s.Checkpoints().Request()
 				for j := s.Work(); j != nil; j = s.Work() {
 					j.Run()
 					s.Finish(j)

@@ -18,7 +18,7 @@ func deviceSubject(n int) string { return fmt.Sprintf("S.r%d.d%d.t%d", n%10, n, 
 // settleFiles writes a stream to its files, and removes the columns of sealed blocks from memory.
 func settleFiles(t *testing.T, s *Messages) {
 	t.Helper()
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	for j := s.Work(); j != nil; j = s.Work() {
 		j.Run()
 		s.Finish(j)

@@ -37,7 +37,7 @@ var stateNames = [2]string{"state.a", "state.b"}
 // first, last, started, last time, messages, bytes, next block; the set of removed messages;
 // the timer wheel; the set of lost messages; garbage: count, and for each file the length of
 // its name, its name, wipe + 2 keep; blocks: count, and each as in appendBlock.
-func (cp *checkpointer) appendState(dst []byte, position uint64) []byte {
+func (cp *Checkpointer) appendState(dst []byte, position uint64) []byte {
 	dst = cp.freeze(position).append(dst)
 	s := cp.stream
 	dst = binary.AppendUvarint(dst, uint64(len(s.blocks)))
@@ -61,7 +61,7 @@ func (f *frozenState) append(dst []byte) []byte {
 	return append(f.lost.Append(dst), f.back...)
 }
 
-func (cp *checkpointer) freeze(position uint64) *frozenState {
+func (cp *Checkpointer) freeze(position uint64) *frozenState {
 	s := cp.stream
 	dst := binary.AppendUvarint(nil, s.identity)
 	dst = binary.AppendUvarint(dst, position)
@@ -86,7 +86,7 @@ func (cp *checkpointer) freeze(position uint64) *frozenState {
 // the number of chunks covered so far and its place; chunks: count, and for each its
 // size and place. A place is the offset in blocks of 4 KiB, the number of stored bytes,
 // and a u64 sum.
-func (cp *checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
+func (cp *Checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
 	dst = fields.Append(dst, uint64(b.id), uint64(b.generation), uint64(b.first), uint64(b.slots), uint64(b.live),
 		uint64(b.bytes), uint64(b.end), fields.Bit(b.sealed), fields.Bit(b.ordered), fields.Bit(erase))
 	dst = binary.AppendVarint(dst, b.minTime)
@@ -121,7 +121,7 @@ func readPlace(r *fields.Reader) position {
 
 // decodeState is the inverse of appendState. The stream must be new. It checks
 // all values that memory use depends on. Errors: ErrCorrupt.
-func (cp *checkpointer) decodeState(b []byte) error {
+func (cp *Checkpointer) decodeState(b []byte) error {
 	r := &fields.Reader{Rest: b}
 	s := cp.stream
 	s.identity = r.Number()
@@ -164,7 +164,7 @@ func (cp *checkpointer) decodeState(b []byte) error {
 	return cp.checkBlocks()
 }
 
-func (cp *checkpointer) decodeBlock(r *fields.Reader) {
+func (cp *Checkpointer) decodeBlock(r *fields.Reader) {
 	b := &block{id: uint32(r.UpTo(math.MaxUint32))}
 	b.generation = uint32(r.UpTo(math.MaxUint32))
 	b.first = Seq(r.UpTo(uint64(firstStale)))
@@ -203,7 +203,7 @@ func (cp *checkpointer) decodeBlock(r *fields.Reader) {
 
 // checkBlocks reports whether the blocks are consistent with each other and
 // with the totals.
-func (cp *checkpointer) checkBlocks() error {
+func (cp *Checkpointer) checkBlocks() error {
 	next, live := Seq(1), uint64(0)
 	s := cp.stream
 	for _, b := range s.blocks {

@@ -36,7 +36,7 @@ func outageStream(t *testing.T, ttl uint32, columns bool) (*Messages, *outage.Di
 			t.Fatal(err)
 		}
 	}
-	s.Checkpoint()
+	s.Checkpoints().Request()
 	finishJobs(s)
 	s.Trim(0)
 	s.Trim(0)
@@ -153,7 +153,7 @@ func TestWipeGoesOnAfterAnOutage(t *testing.T) {
 		wipe := func() {
 			for range 5 {
 				finishJobs(s)
-				s.Checkpoint()
+				s.Checkpoints().Request()
 			}
 			finishJobs(s)
 		}
@@ -164,12 +164,12 @@ func TestWipeGoesOnAfterAnOutage(t *testing.T) {
 		disk.Down.Store(true)
 		s.Wipe()
 		wipe()
-		if s.Stopped() != nil || s.Stale() || disk.Refused.Load() != 1 {
-			t.Fatalf("stopped: %v; stale: %t; %d attempts", s.Stopped(), s.Stale(), disk.Refused.Load())
+		if s.Stopped() != nil || s.Checkpoints().Stale() || disk.Refused.Load() != 1 {
+			t.Fatalf("stopped: %v; stale: %t; %d attempts", s.Stopped(), s.Checkpoints().Stale(), disk.Refused.Load())
 		}
 		disk.Down.Store(false)
 		s.Trim(0)
-		if !s.Stale() {
+		if !s.Checkpoints().Stale() {
 			t.Fatal("nothing asks for another attempt")
 		}
 		wipe()

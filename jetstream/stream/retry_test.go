@@ -33,7 +33,7 @@ func beginOnDisk(t *testing.T, change func(*api.StreamConfig)) onDisk {
 func (h onDisk) during(f func()) {
 	h.t.Helper()
 	m := h.files
-	m.Checkpoint()
+	m.Checkpoints().Request()
 	for j := m.Work(); j != nil; j = m.Work() {
 		j.Run()
 		m.Finish(j)

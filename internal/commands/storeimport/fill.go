@@ -209,19 +209,19 @@ func (c *conversion) change(target vfs.FS, p *plan, appends bool, do func(*write
 		return errors.Join(append(report.Damage, errVerify)...)
 	}
 	log.position = report.Position
-	msgs.LimitBlocks(c.blockBytes(p))
+	msgs.Compactor().LimitBlocks(c.blockBytes(p))
 	w := &writer{msgs: msgs, resumable: c.filling}
 	err = do(w)
 	if failed := w.wait(); failed != nil || (err != nil && !c.resumable(err)) {
 		return errors.Join(err, failed)
 	}
-	msgs.LastCheckpoint()
+	msgs.Checkpoints().RequestLast()
 	return errors.Join(err, w.drain())
 }
 
 // drain runs jobs until none is pending.
 func (w *writer) drain() error {
-	for w.msgs.Pending() {
+	for w.msgs.Checkpoints().Pending() {
 		if !w.start() {
 			return errors.Join(w.msgs.Stopped(), errors.New("the checkpoint does not proceed"))
 		}
@@ -261,7 +261,7 @@ func (w *writer) append(m *store.Message) error {
 	w.msgs.ShedColumns()
 	if w.unsaved >= checkpointBytes {
 		w.unsaved = 0
-		w.msgs.Checkpoint()
+		w.msgs.Checkpoints().Request()
 		return w.drain()
 	}
 	w.start()

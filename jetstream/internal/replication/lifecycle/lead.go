@@ -46,7 +46,7 @@ const (
 func (r *Replica) start(e startDue) {
 	now := r.shard.Now()
 	e.since = cmp.Or(e.since, now)
-	damaged := r.group != nil && (r.group.Examining() || len(r.stream.Asset().Messages.Wanted(0, 1)) > 0)
+	damaged := r.group != nil && (r.group.Examining() || len(r.stream.Asset().Messages.Repairer().Wanted(0, 1)) > 0)
 	if damaged && now-e.since < int64(startTimeout) {
 		r.repairer.Await(r.expect(e).happen)
 		return

@@ -20,7 +20,7 @@ func (r repairPort) Group() repair.Group           { return r.group }
 func (r repairPort) Status() raft.Status           { return r.group.Raft().Status() }
 func (r repairPort) Up(id peers.ServerID) bool     { return r.cluster.config.View.Up(id) }
 func (r repairPort) Name(id peers.ServerID) string { return r.cluster.serverName(id) }
-func (r repairPort) Wants(seq store.Seq) bool      { return r.stream.Asset().Messages.Wants(seq) }
+func (r repairPort) Wants(seq store.Seq) bool      { return r.stream.Asset().Messages.Repairer().Wants(seq) }
 func (r repairPort) MayRemove() bool               { return r.term != 0 && r.stream.Led() }
 func (r repairPort) Remove(lost []store.Seq)       { r.stream.Leader().GiveUp(lost) }
 func (r repairPort) HandOver()                     { _ = r.handOver(0) } // the repair tries again

@@ -42,7 +42,7 @@ func Supply(st *host.Stream, replica Replica, to peers.ServerID, asked []store.S
 // find returns the messages for one answer, and the sequences that are damaged here, too.
 func find(source *store.Messages, asked []store.Seq) (views []store.View, damaged []store.Seq) {
 	for _, seq := range asked {
-		if first, _, lost := source.Run(seq); source.Wants(seq) || (lost && first == seq) {
+		if first, _, lost := source.Run(seq); source.Repairer().Wants(seq) || (lost && first == seq) {
 			damaged = append(damaged, seq)
 		} else if v, err := source.Stored(seq); err == nil && v.Size() <= SuppliedMax {
 			views = append(views, v)

@@ -73,7 +73,7 @@ func (r reread) awaitRepair(seq store.Seq) {
 			r.done(r.msgs)
 			return
 		}
-		r.seemsIntact = !st.asset.Group().Examining() && !st.asset.Messages.Wants(seq)
+		r.seemsIntact = !st.asset.Group().Examining() && !st.asset.Messages.Repairer().Wants(seq)
 		r.run()
 	})
 }
