@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"peregrine/internal/base/invariant"
@@ -15,6 +16,8 @@ type assertionLog struct {
 }
 
 func (l *assertionLog) Append(uint8, []byte, []byte) { l.records++ }
+func (l *assertionLog) End() uint64                  { return 0 }
+func (l *assertionLog) Committed() uint64            { return 0 }
 func (l *assertionLog) AssertionFailed(err error)    { l.failure = err }
 
 func TestSequenceInvariantsStopTheStream(t *testing.T) {
@@ -55,6 +58,46 @@ func TestSequenceInvariantsStopTheStream(t *testing.T) {
 			if reopened.last != coldMessages || reopened.msgs != coldMessages {
 				t.Errorf("the files have %d messages up to %d", reopened.msgs, reopened.last)
 			}
+		})
+	}
+}
+
+func TestInvalidCheckpointIsNotWritten(t *testing.T) {
+	begin := func(s *Messages) *Job {
+		s.Checkpoints().Request()
+		return s.Work()
+	}
+	for want, work := range map[string]func(*Messages) *Job{
+		"I2": func(s *Messages) *Job { return s.checkpoints.stateJob(&checkpoint{position: 1}) },
+		"I6": func(s *Messages) *Job {
+			s.blockFiles.addGarbage(garbage{file: s.blocks[0].key()})
+			return begin(s)
+		},
+		"I8": func(s *Messages) *Job {
+			s.Together(2)
+			return begin(s)
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			s, _ := outageStream(t, 0, true)
+			log := &assertionLog{}
+			s.Relog(log)
+			check := func(err error) {
+				if !errors.Is(err, invariant.ErrFailed) || !strings.Contains(err.Error(), want) {
+					t.Errorf("got error %v", err)
+				}
+			}
+			if invariant.Enabled {
+				defer func() {
+					err, _ := recover().(error)
+					check(err)
+				}()
+			}
+			if work(s) != nil {
+				t.Error("the checkpoint has a job")
+			}
+			check(s.Stopped())
+			check(log.failure)
 		})
 	}
 }

@@ -91,7 +91,7 @@ func TestOnlyAttributesChangeTheFormat(t *testing.T) {
 		}
 		c.Checkpoint()
 		kind, _ := c.AppendRecord(nil)
-		if old := value == nil; (kind == logConsumerAnew) != old || (c.next.version == consumerVersion) != old {
+		if old := value == nil; (kind == logConsumerWhole) != old || (c.next.version == consumerVersion) != old {
 			t.Errorf("value %v: record of kind %d, file of version %d", value, kind, c.next.version)
 		}
 	}

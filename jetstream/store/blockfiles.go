@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // blockFiles owns the files of a stream's blocks: it names and opens them, hands out places in them, and knows which of them
@@ -32,14 +33,14 @@ type blockFiles struct {
 
 // garbage is a file that is no longer needed once the next checkpoint is durable.
 type garbage struct {
-	file     fileKey
+	file     format.File
 	wipe     bool  // it contains erased messages, so it must be overwritten first
 	evidence bool  // it is evidence of damage, so it goes to quarantine
 	size     int64 // its part of garbageBytes; 0 for a file that an earlier run has left
 }
 
 func newBlockFiles(f *Files) *blockFiles {
-	folder := blockFolder{f, new(atomic.Pointer[failedSync]), new(atomic.Pointer[fileKey])}
+	folder := blockFolder{f, new(atomic.Pointer[failedSync]), new(atomic.Pointer[format.File])}
 	return &blockFiles{source: folder, folder: folder, erased: map[*block]bool{}, erasing: map[*block]bool{}}
 }
 
@@ -159,10 +160,10 @@ func (bf *blockFiles) giveBack(b *block, from, end int64) {
 func (bf *blockFiles) nextGeneration(b *block) uint32 {
 	b.tried = max(b.tried, b.generation) + 1
 	// A crash may have left a later generation, which the next checkpoint removes (I6).
-	for bf.findGarbage(fileKey{b.id, b.tried}) >= 0 {
+	for bf.findGarbage(format.File{Block: b.id, Generation: b.tried}) >= 0 {
 		b.tried++
 	}
-	bf.checkWrite(fileKey{b.id, b.tried}, 0)
+	bf.checkWrite(format.File{Block: b.id, Generation: b.tried}, 0)
 	return b.tried
 }
 
@@ -208,12 +209,12 @@ func (bf *blockFiles) addGarbage(g garbage) {
 }
 
 // findGarbage returns the index of a file in the garbage, or -1.
-func (bf *blockFiles) findGarbage(file fileKey) int {
+func (bf *blockFiles) findGarbage(file format.File) int {
 	return slices.IndexFunc(bf.garbage, func(g garbage) bool { return g.file == file })
 }
 
 // revive takes a file out of the garbage, because the log refers to it (I7).
-func (bf *blockFiles) revive(file fileKey) {
+func (bf *blockFiles) revive(file format.File) {
 	bf.garbage = slices.DeleteFunc(bf.garbage, func(g garbage) bool { return g.file == file })
 }
 
@@ -276,28 +277,24 @@ func (bf *blockFiles) newListing(blocks []*block, next uint32) *listing {
 		l.known[name], l.known[vfs.Unfinished(name)] = true, true // a crash left them; the next checkpoint removes them
 	}
 	for _, b := range blocks {
-		l.known[b.key().name()] = true
+		l.known[b.key().Name()] = true
 		l.blocks[b.id] = b
 	}
 	for _, g := range bf.garbage {
-		l.known[g.file.name()] = true
+		l.known[g.file.Name()] = true
 	}
 	return l
 }
 
-// follows reports whether k is a later generation of the block of g.
-func (k fileKey) follows(g garbage) bool {
-	return k.block == g.file.block && k.generation > g.file.generation
-}
-
 // avoid keeps new files from getting the name of a file (I6). It reports whether the file was begun after the checkpoint.
-func (l *listing) avoid(file fileKey) (later bool) {
-	switch b := l.blocks[file.block]; {
-	case file.block >= l.begun && file.block < math.MaxUint32:
-		l.next = max(l.next, file.block+1)
-	case b != nil && file.generation > b.generation:
-		b.tried = max(b.tried, file.generation)
-	case b == nil && slices.ContainsFunc(l.garbage, file.follows): // the log has revived that block; nextGeneration avoids garbage
+func (l *listing) avoid(file format.File) (later bool) {
+	older := func(g garbage) bool { return g.file.Block == file.Block && g.file.Generation < file.Generation }
+	switch b := l.blocks[file.Block]; {
+	case file.Block >= l.begun && file.Block < math.MaxUint32:
+		l.next = max(l.next, file.Block+1)
+	case b != nil && file.Generation > b.generation:
+		b.tried = max(b.tried, file.Generation)
+	case b == nil && slices.ContainsFunc(l.garbage, older): // the log has revived that block; nextGeneration avoids garbage
 	default:
 		return false
 	}
@@ -309,7 +306,7 @@ func (l *listing) avoid(file fileKey) (later bool) {
 // previous generation, so the file is not needed. The next checkpoint removes it,
 // and until then no new file gets this name.
 func (bf *blockFiles) unfinished(l *listing, name string) bool {
-	file, ok := keyOfName(name)
+	file, ok := format.ParseFile(name)
 	if !ok || !l.avoid(file) {
 		return false
 	}
@@ -333,7 +330,7 @@ func (bf *blockFiles) tidy(l *listing, r *Report) (toWipe bool, err error) {
 		there[e.Name] = true
 		sizes[e.Name] = e.Size
 	}
-	bf.garbage = slices.DeleteFunc(bf.garbage, func(g garbage) bool { return !there[g.file.name()] })
+	bf.garbage = slices.DeleteFunc(bf.garbage, func(g garbage) bool { return !there[g.file.Name()] })
 	toWipe = slices.ContainsFunc(bf.garbage, func(g garbage) bool { return g.wipe })
 	for _, e := range entries {
 		if l.known[e.Name] || e.Name == quarantineDir || bf.unfinished(l, e.Name) {
@@ -347,7 +344,7 @@ func (bf *blockFiles) tidy(l *listing, r *Report) (toWipe bool, err error) {
 		r.Quarantined = append(r.Quarantined, e.Name)
 	}
 	for _, g := range bf.garbage {
-		bf.garbageBytes += sizes[g.file.name()]
+		bf.garbageBytes += sizes[g.file.Name()]
 	}
 	return toWipe, nil
 }
@@ -361,8 +358,8 @@ func (bf *blockFiles) claimStrays(l *listing) error {
 		return fmt.Errorf("store: list %s: %w", f.Dir, err)
 	}
 	for _, e := range entries {
-		file, ok := keyOfName(e.Name)
-		if !ok || file.block == math.MaxUint32 {
+		file, ok := format.ParseFile(e.Name)
+		if !ok || file.Block == math.MaxUint32 {
 			continue
 		}
 		l.avoid(file)

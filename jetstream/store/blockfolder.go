@@ -9,15 +9,16 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // A blockSource opens the files of one stream's blocks for reading. Every read of a block begins here, on any goroutine.
 type blockSource interface {
 	// open returns a reader, which the caller closes. With vfs.Direct, the reads are aligned and may bypass the page cache.
 	// Errors: fs.ErrNotExist if the file is gone, ErrUnavailable if a later attempt may succeed.
-	open(file fileKey, flag vfs.Flag) (blockReader, error)
+	open(file format.File, flag vfs.Flag) (blockReader, error)
 	// discarded reports whether a file is removed, or is being overwritten before its removal.
-	discarded(file fileKey) bool
+	discarded(file format.File) bool
 }
 
 // A blockReader is an open file of a block. Errors of ReadAt: io.EOF, ErrUnavailable.
@@ -26,39 +27,24 @@ type blockReader interface {
 	io.Closer
 }
 
-// fileKey identifies the file of one generation of a block.
-type fileKey struct{ block, generation uint32 }
-
-func (b *block) key() fileKey    { return fileKey{b.id, b.generation} }
-func (at address) file() fileKey { return fileKey{at.block, at.generation} }
-
-// at returns the address of the chunk at an offset of the file.
-func (k fileKey) at(off int64) address { return address{k.block, k.generation, off} }
-
-func (k fileKey) name() string { return fmt.Sprintf("%08x.%x.blk", k.block, k.generation) }
-
-// keyOfName is the inverse of fileKey.name.
-func keyOfName(name string) (k fileKey, ok bool) {
-	n, err := fmt.Sscanf(name, "%08x.%x.blk", &k.block, &k.generation)
-	return k, n == 2 && err == nil && name == k.name()
-}
+func (b *block) key() format.File { return format.File{Block: b.id, Generation: b.generation} }
 
 // blockFolder is the blockSource on the local disk. It also creates and removes the files. Any goroutine may use it.
 type blockFolder struct {
-	files  *Files                      // only FS, Dir and ReadFailed, which never change
-	failed *atomic.Pointer[failedSync] // holds the first one, or nil
-	wiped  *atomic.Pointer[fileKey]    // the last file whose overwriting has begun, or nil
+	files  *Files                       // only FS, Dir and ReadFailed, which never change
+	failed *atomic.Pointer[failedSync]  // holds the first one, or nil
+	wiped  *atomic.Pointer[format.File] // the last file whose overwriting has begun, or nil
 }
 
 // failedSync is the error of a sync of a block's file.
 type failedSync struct {
-	file fileKey
+	file format.File
 	err  error
 }
 
-func (f blockFolder) path(file fileKey) string { return path.Join(f.files.Dir, file.name()) }
+func (f blockFolder) path(file format.File) string { return path.Join(f.files.Dir, file.Name()) }
 
-func (f blockFolder) open(file fileKey, flag vfs.Flag) (blockReader, error) {
+func (f blockFolder) open(file format.File, flag vfs.Flag) (blockReader, error) {
 	opened, err := f.files.FS.Open(f.path(file), flag)
 	if err != nil {
 		return nil, f.files.readError(err)
@@ -67,13 +53,13 @@ func (f blockFolder) open(file fileKey, flag vfs.Flag) (blockReader, error) {
 }
 
 // create opens a file for aligned writes. The name of a new file is durable after a sync of the folder.
-func (f blockFolder) create(file fileKey) (vfs.File, error) {
+func (f blockFolder) create(file format.File) (vfs.File, error) {
 	return f.files.FS.Open(f.path(file), vfs.Write|vfs.Create|vfs.Direct)
 }
 
 // sync syncs a file from create. The log and a job may both write to it, and a failed sync of one may lose the pages of both.
 // Not every system tells that to the other, so its next sync gets the same error. Each of them stops at its first error.
-func (f blockFolder) sync(file fileKey, opened vfs.File) error {
+func (f blockFolder) sync(file format.File, opened vfs.File) error {
 	err := opened.SyncData()
 	if err != nil {
 		f.failed.CompareAndSwap(nil, &failedSync{file, err})
@@ -84,24 +70,24 @@ func (f blockFolder) sync(file fileKey, opened vfs.File) error {
 }
 
 // missing reports whether a file is known not to exist.
-func (f blockFolder) missing(file fileKey) bool {
+func (f blockFolder) missing(file format.File) bool {
 	_, err := f.files.FS.Stat(f.path(file))
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-func (f blockFolder) discarded(file fileKey) bool {
+func (f blockFolder) discarded(file format.File) bool {
 	wiped := f.wiped.Load() // first, because it changes after the removal
 	return (wiped != nil && *wiped == file) || f.missing(file)
 }
 
-func (f blockFolder) remove(file fileKey) error { return f.files.FS.Remove(f.path(file)) }
+func (f blockFolder) remove(file format.File) error { return f.files.FS.Remove(f.path(file)) }
 
 // removeGarbage deletes files that are no longer needed, or moves them to quarantine.
 func (f blockFolder) removeGarbage(list []garbage) error {
 	for _, g := range list {
 		name := f.path(g.file)
 		if g.evidence && !g.wipe {
-			if _, err := f.files.setAside(g.file.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if _, err := f.files.setAside(g.file.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("store: quarantine %s: %w", name, err)
 			}
 			continue

@@ -11,6 +11,8 @@ import (
 	"io"
 
 	"golang.org/x/crypto/chacha20poly1305"
+
+	"peregrine/jetstream/store/internal/format"
 )
 
 // A Cipher selects the encryption of data on disk.
@@ -59,75 +61,29 @@ func (k Key) AEAD() (cipher.AEAD, error) {
 	return nil, fmt.Errorf("store: cipher %d: %w", k.Cipher, ErrKey)
 }
 
-// sealer encrypts with one key. The output has the form nonce | ciphertext |
-// tag.
-type sealer struct {
-	cipher Cipher
-	aead   cipher.AEAD
-	random io.Reader
-	clear  []byte
-}
-
-func newSealer(k Key, random io.Reader) (*sealer, error) {
+func newEncrypter(k Key, random io.Reader) (*format.Encrypter, error) {
 	aead, err := k.AEAD()
 	if err != nil {
 		return nil, err
 	}
-	return &sealer{cipher: k.Cipher, aead: aead, random: orSystemRandom(random)}, nil
+	return &format.Encrypter{Cipher: uint8(k.Cipher), AEAD: aead, Random: orSystemRandom(random)}, nil
 }
 
-// append appends the encrypted form of plain to dst. open needs the same bound.
-func (s *sealer) append(dst, plain, bound []byte) ([]byte, error) {
-	var nonce [chacha20poly1305.NonceSizeX]byte
-	n := nonce[:s.aead.NonceSize()]
-	if _, err := io.ReadFull(s.random, n); err != nil {
-		return dst, fmt.Errorf("store: random: %w", err)
-	}
-	dst = append(dst, n...)
-	return s.aead.Seal(dst, n, plain, bound), nil
-}
-
-// open returns the decrypted form of b, which is valid until the next call.
-func (s *sealer) open(b, bound []byte) ([]byte, error) {
-	n := s.aead.NonceSize()
-	if len(b) < n+s.aead.Overhead() {
-		return nil, ErrCorrupt
-	}
-	plain, err := s.aead.Open(s.clear[:0], b[:n], b[n:], bound)
-	if err != nil {
-		return nil, ErrCorrupt
-	}
-	s.clear = plain
-	return plain, nil
-}
-
-// format encodes and decodes the chunks of one stream. It contains buffers, so
-// each goroutine needs its own.
-type format struct {
-	bind     uint64
-	compress bool    // only for writing, which only jobs do
-	seal     *sealer // nil: not encrypted
-	open     *sealer // with the stream's key; nil if it has none
-	packed   []byte
-}
-
-// formatID has all that reading depends on. Two replicas of a stream have the same bind, but different keys.
-type formatID struct {
+// codecID has all that reading depends on. Two replicas of a stream have the same bind, but different keys.
+type codecID struct {
 	bind uint64
 	key  Key
 }
 
-func (d *disk) formatID() formatID { return formatID{d.bind, d.key} }
+func (d *disk) codecID() codecID { return codecID{d.bind, d.key} }
 
-// newFormat makes a format for another goroutine.
-func (d *disk) newFormat() (*format, error) {
-	f := &format{bind: d.bind}
+// newCodec makes a codec for another goroutine.
+func (d *disk) newCodec() (*format.Codec, error) {
+	f := &format.Codec{Identity: d.bind}
 	if d.key.Cipher == NoCipher {
 		return f, nil
 	}
 	var err error
-	if f.open, err = newSealer(d.key, d.files.Random); err == nil {
-		f.seal, err = newSealer(d.key, d.files.Random)
-	}
+	f.Encrypter, err = newEncrypter(d.key, d.files.Random)
 	return f, err
 }

@@ -29,8 +29,8 @@ type ConsumerState struct {
 	next       *consumerCheckpoint
 	busy       *Job
 	stopped    error
-	full       bool // see Full
-	stale      bool // see Stale
+	full       bool // a job has found the disk full, so jobs wait for Room
+	stale      bool // the files have an old key or differ, so they need a checkpoint
 	scratch    []byte
 }
 
@@ -174,12 +174,12 @@ func (c *ConsumerState) encode(cp *consumerCheckpoint, generation uint64) ([]byt
 	out = little.AppendUint64(out, generation)
 	out = little.AppendUint64(out, cp.position)
 	if len(c.files.Keys) > 0 {
-		seal, err := newSealer(c.files.Keys[0], c.files.Random)
+		encrypter, err := newEncrypter(c.files.Keys[0], c.files.Random)
 		if err != nil {
 			return nil, err
 		}
 		out[6] = uint8(c.files.Keys[0].Cipher)
-		if out, err = seal.append(out, cp.body, out[:consumerHead:consumerHead]); err != nil {
+		if out, err = encrypter.Encrypt(out, cp.body, out[:consumerHead:consumerHead]); err != nil {
 			return nil, err
 		}
 	} else {
@@ -218,11 +218,11 @@ func (c *ConsumerState) decode(b []byte) error {
 // not the key for new data.
 func openWithAny(keys []Key, cipher Cipher, b, bound []byte) (plain []byte, stale bool, err error) {
 	for i, k := range keys {
-		outer, err := newSealer(Key{cipher, k.Secret}, nil)
+		outer, err := newEncrypter(Key{cipher, k.Secret}, nil)
 		if err != nil {
 			continue
 		}
-		if plain, err := outer.open(b, bound); err == nil {
+		if plain, ok := outer.Decrypt(b, bound); ok {
 			return plain, i > 0 || k.Cipher != cipher, nil
 		}
 	}
@@ -271,7 +271,7 @@ func (c *ConsumerState) Work() *Job {
 	return c.busy
 }
 
-// Full and Room are like those of Messages.
+// Full reports that a job has failed because the disk is full. Work returns no job until Room is called.
 func (c *ConsumerState) Full() bool { return c.stopped == nil && c.full }
 
 // Room reports that the disk may have space again.

@@ -141,7 +141,7 @@ func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
 	e := spareEdits.Get().(*consumerEdits)
 	defer e.release()
 	ch := &e.change
-	whole := kind == logConsumerAnew || kind == logAttributesAnew
+	whole := kind == logConsumerWhole || kind == logAttributesWhole
 	if !ch.decode(payload) || ch.kind(whole) != kind {
 		return ErrCorrupt
 	}
@@ -154,10 +154,10 @@ func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
 
 // These are the kinds of a consumer's log records, see appendChange.
 const (
-	logConsumer       = 32 + iota
-	logConsumerAnew   // the record has the whole state
-	logAttributes     // logConsumer with attributes
-	logAttributesAnew // logConsumerAnew with attributes
+	logConsumer        = 32 + iota
+	logConsumerWhole   // the record has the whole state
+	logAttributes      // logConsumer with attributes
+	logAttributesWhole // logConsumerWhole with attributes
 )
 
 // kind returns the kind of the change's record. whole means that it has the whole state.
@@ -172,7 +172,7 @@ func (ch *ConsumerChange) kind(whole bool) uint8 {
 	return kind
 }
 
-func isConsumerRecord(kind uint8) bool { return kind >= logConsumer && kind <= logAttributesAnew }
+func isConsumerRecord(kind uint8) bool { return kind >= logConsumer && kind <= logAttributesWhole }
 
 // These are the versions of a consumer's file.
 const (

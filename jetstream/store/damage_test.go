@@ -10,6 +10,7 @@ import (
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // filled returns a world whose stream was checkpointed and closed, and what is in
@@ -212,7 +213,7 @@ func TestScrub(t *testing.T) {
 	w, o, _ := filled(t, 4, nil, true)
 	for _, flip := range []bool{false, true} {
 		if flip {
-			if err := w.disk.FlipBit(blockPaths(t, w.disk)[0], 8*(chunkHead+50)); err != nil {
+			if err := w.disk.FlipBit(blockPaths(t, w.disk)[0], 8*(format.ChunkHead+50)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"peregrine/jetstream/store/internal/format"
 )
 
 // DescribeRecord describes the content of a log record in words, for dumps.
@@ -48,7 +50,7 @@ func describeReference(b []byte) string {
 	}
 	head := b[referenceHead:]
 	return fmt.Sprintf("message %d %q, %d bytes in %s at %d", little.Uint64(head[16:]), head[recordHead:len(head)-recordSum],
-		little.Uint32(head), fileKey{little.Uint32(b), little.Uint32(b[4:])}.name(), little.Uint64(b[8:]))
+		little.Uint32(head), format.File{little.Uint32(b), little.Uint32(b[4:])}.Name(), little.Uint64(b[8:]))
 }
 
 func describeNumbers(kind uint8, b []byte) string {

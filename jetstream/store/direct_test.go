@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // directStream is a stream whose log puts what is at least 1,000 bytes directly.
@@ -132,7 +133,7 @@ func TestDirectDamaged(t *testing.T) {
 	b, _ := s.blocks.slotOf(22)
 	from, _ := b.record(slot)
 	c := b.chunkAt(from)
-	if err := disk.FlipBit(s.blockFiles.path(b), 8*(c.place.off+1000)); err != nil {
+	if err := disk.FlipBit(s.blockFiles.path(b), 8*(c.place.Off+1000)); err != nil {
 		t.Fatal(err)
 	}
 	s, _, err = Open(o, f)
@@ -186,7 +187,7 @@ func TestDirectCopied(t *testing.T) {
 func TestReferenceDamaged(t *testing.T) {
 	b := &block{id: 7}
 	whole := appendReference(nil, &Message{Seq: 9, Subject: []byte("a.b"), Header: []byte("h"), Payload: make([]byte, 2000)}, b,
-		position{off: 8192, stored: 2044, sum: 5}, 3)
+		format.Place{Off: 8192, Stored: 2044, Sum: 5}, 3)
 	r, err := referenceOf(logReference, whole, 3)
 	if err != nil || r.id != 7 || r.message.Seq != 9 || string(r.message.Subject) != "a.b" || !r.header || r.size != 2044 {
 		t.Fatalf("%+v, %v", r, err)
@@ -259,7 +260,7 @@ func TestScrubAfterReplay(t *testing.T) {
 	if len(s.blocks) < 2 || b.id > s.blocks[len(s.blocks)-2].id {
 		t.Fatal("blocks are in the order of their names")
 	}
-	if err := disk.FlipBit(s.blockFiles.path(b), 8*(b.chunks[len(b.chunks)-1].place.off+1000)); err != nil {
+	if err := disk.FlipBit(s.blockFiles.path(b), 8*(b.chunks[len(b.chunks)-1].place.Off+1000)); err != nil {
 		t.Fatal(err)
 	}
 	if sc := scrub(t, s); len(sc.Damage) != 1 || len(sc.Lost) != 1 || sc.Blocks != len(s.blocks) {
@@ -280,10 +281,10 @@ func TestDirectNotReadAhead(t *testing.T) {
 	fillDirect(t, s, 41)
 	b, _ := s.blocks.slotOf(41)
 	c := b.chunks[len(b.chunks)-1]
-	if !c.place.written() {
+	if !c.place.Written() {
 		t.Fatal("it was not put directly")
 	}
-	told := func() bool { return s.coldBlock(b).places[len(b.chunks)-1].written() }
+	told := func() bool { return s.coldBlock(b).places[len(b.chunks)-1].Written() }
 	if told() {
 		t.Error("the place is told before it holds anything")
 	}
@@ -324,7 +325,7 @@ func TestFailedSyncOfABlockFailsItsOtherWriter(t *testing.T) {
 		if !errors.Is(first, syscall.EIO) || !errors.Is(second, syscall.EIO) {
 			t.Errorf("the log syncs first: %v; the errors are %v and %v", logFirst, first, second)
 		}
-		other, folder := fileKey{block: 7}, s.blockFiles.folder
+		other, folder := format.File{Block: 7}, s.blockFiles.folder
 		f, err := folder.create(other)
 		if err == nil {
 			err = errors.Join(folder.sync(other, f), f.Close())

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // directRun is reused memory for direct chunks that follow each other in a file. The disk writes
@@ -78,7 +79,7 @@ func (cc *chunkCache) recall(b *block, c *chunk) {
 	d.run.mu.Lock()
 	defer d.run.mu.Unlock()
 	if d.buf != nil {
-		c.mem = bytes.Clone(d.buf[chunkHead : chunkHead+int(c.size)])
+		c.mem = bytes.Clone(d.buf[format.ChunkHead : format.ChunkHead+int(c.size)])
 		cc.add(b, len(c.mem))
 	}
 }

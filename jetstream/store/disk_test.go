@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -67,7 +68,7 @@ func TestTruncatedMapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := s.blocks[0]
-	if err := os.Truncate(filepath.Join(root, "s", b.key().name()), vfs.BlockSize); err != nil {
+	if err := os.Truncate(filepath.Join(root, "s", b.key().Name()), vfs.BlockSize); err != nil {
 		t.Fatal(err)
 	}
 	bad := 0
@@ -126,9 +127,8 @@ func TestColumnsInParts(t *testing.T) {
 	if b.indexed() != len(b.chunks) {
 		t.Errorf("columns of %d of %d chunks are there", b.indexed(), len(b.chunks))
 	}
-	if !slices.Equal(b.ix.offset, want.offset) || !slices.Equal(b.ix.subject, want.subject) ||
-		!slices.Equal(b.ix.back, want.back) || !slices.Equal(b.ix.names.ends, want.names.ends) ||
-		!slices.Equal(b.ix.names.text, want.names.text) {
+	if !slices.Equal(b.ix.Offset, want.Offset) || !slices.Equal(b.ix.Subject, want.Subject) ||
+		!slices.Equal(b.ix.Back, want.Back) || !reflect.DeepEqual(b.ix.Names, want.Names) {
 		t.Error("other columns came back")
 	}
 }

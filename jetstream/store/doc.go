@@ -95,7 +95,7 @@
 //	   checkpoint behind the reference is durable. Replay uses it without reading it.
 //	I8 Messages that are stored together are all there after a replay, or none.
 //
-// Builds tagged invariants assert them, see invariants.go. Every build asserts the counts of I4, see assertions.go.
+// Every build asserts I2, I8, and the cheap parts of I3, I4 and I6 (assertions.go). Builds tagged invariants assert all (invariants.go).
 //
 // # Format
 //
@@ -103,7 +103,7 @@
 // are multiples of 4 KiB. A stream has a random identity that all sums depend on.
 //
 //	<stream>/state.a, state.b      checkpoint, twice       appendState
-//	<stream>/<block>.<gen>.blk     chunks of one block     appendChunk
+//	<stream>/<block>.<gen>.blk     chunks of one block     package format
 //	<stream>.partial               progress of a catch-up  partial.go
 //	<stream>/quarantine/           unknown files, and evidence of damage
 //	<folder>/<consumer>.a, .b      consumer, twice         ConsumerState.encode

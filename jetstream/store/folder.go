@@ -9,6 +9,7 @@ import (
 	"path"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // New returns an empty stream whose folder is made later, by the function that FirstState
@@ -49,9 +50,9 @@ func (cp *Checkpointer) FirstState(position uint64) func() error {
 type Census struct {
 	files   Files
 	folder  blockFolder
-	blocks  []fileKey
+	blocks  []format.File
 	states  [2]string
-	missing []fileKey
+	missing []format.File
 	// Stateless means that a copy of the state is missing.
 	Stateless bool
 }
@@ -60,7 +61,7 @@ type Census struct {
 func (s *Messages) Census() *Census {
 	c := &Census{files: s.files, folder: s.blockFiles.folder, states: [2]string{s.path(stateNames[0]), s.path(stateNames[1])}}
 	for _, b := range s.blocks {
-		if b.live > 0 && len(b.chunks) > 0 && b.chunks[0].place.written() && !b.chunks[0].isPending() {
+		if b.live > 0 && len(b.chunks) > 0 && b.chunks[0].place.Written() && !b.chunks[0].isPending() {
 			c.blocks = append(c.blocks, b.key())
 		}
 	}
@@ -94,7 +95,7 @@ func (s *Messages) Compare(c *Census) error {
 	if len(c.missing) == 0 {
 		return nil
 	}
-	missing := make(map[fileKey]bool, len(c.missing))
+	missing := make(map[format.File]bool, len(c.missing))
 	for _, at := range c.missing {
 		missing[at] = true
 	}
@@ -106,10 +107,10 @@ func (s *Messages) Compare(c *Census) error {
 	return nil
 }
 
-// RecreateState makes the next checkpoint create the files of the state anew.
+// RecreateState makes the next checkpoint create the files of the state again.
 func (cp *Checkpointer) RecreateState() { cp.proven, cp.stream.stale = false, true }
 
-// RecreateState makes the next checkpoint create the consumer's files anew.
+// RecreateState makes the next checkpoint create the consumer's files again.
 func (c *ConsumerState) RecreateState() { c.proven, c.stale = false, true }
 
 // createFolder creates the stream's folder. After a crash, either the folder

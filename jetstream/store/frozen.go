@@ -3,6 +3,7 @@ package store
 import (
 	"slices"
 
+	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -39,8 +40,8 @@ func (b *block) frozen() block {
 	ix := b.ix
 	c := block{id: b.id, first: b.first, slots: b.slots, end: b.end, minTime: b.minTime, maxTime: b.maxTime, ordered: b.ordered,
 		chunks: make([]*chunk, len(b.chunks)),
-		ix: &columns{offset: slices.Clip(ix.offset), subject: slices.Clip(ix.subject), back: slices.Clip(ix.back),
-			names: ix.names.since(0)},
+		ix: &columns{Offset: slices.Clip(ix.Offset), Subject: slices.Clip(ix.Subject), Back: slices.Clip(ix.Back),
+			Names: ix.Names.Since(0)},
 		sealed: true}
 	chunks := make([]chunk, len(b.chunks))
 	for i, from := range b.chunks {
@@ -64,10 +65,10 @@ func (f *frozenMemory) thaw(o Options) *Messages {
 	for i := range f.blocks {
 		b := new(f.blocks[i].frozen())
 		ix := b.ix
-		ix.subject = slices.Clone(ix.subject)
-		for slot, word := range ix.subject {
+		ix.Subject = slices.Clone(ix.Subject)
+		for slot, word := range ix.Subject {
 			if from, to := b.record(slot); from < to { // the message may have been removed after Freeze
-				ix.subject[slot] = word &^ (slotAbsent | slotErased)
+				ix.Subject[slot] = word &^ (format.SlotAbsent | format.SlotErased)
 			}
 		}
 		_ = s.adopt(b, ix, b.end) // the columns are those of the block

@@ -1,15 +1,15 @@
 package store
 
 import (
-	"encoding/binary"
 	"slices"
-	"unsafe"
+
+	"peregrine/jetstream/store/internal/format"
 )
 
 // indexPart is a part of a block's columns on disk. It has the entries since the
 // previous part. A sealed block has a single part.
 type indexPart struct {
-	place  position
+	place  format.Place
 	chunks int // number of chunks that this part and the earlier ones cover
 	slots  int // the same for slots; known after reading or writing them
 	names  int
@@ -24,9 +24,9 @@ func (b *block) indexed() int {
 }
 
 // index returns the place of a sealed block's columns.
-func (b *block) index() position {
+func (b *block) index() format.Place {
 	if len(b.parts) != 1 {
-		return position{}
+		return format.Place{}
 	}
 	return b.parts[0].place
 }
@@ -41,7 +41,7 @@ func (b *block) finalParts() int {
 		if n > 1 {
 			before = b.parts[n-2].slots
 		}
-		if b.parts[n-1].slots-before > len(b.ix.offset)-b.parts[n-1].slots {
+		if b.parts[n-1].slots-before > len(b.ix.Offset)-b.parts[n-1].slots {
 			break
 		}
 		n--
@@ -49,47 +49,17 @@ func (b *block) finalParts() int {
 	return n
 }
 
-// columnsPart is a part of a block's columns that another goroutine may encode.
-type columnsPart struct {
-	columns
-	size int // of the encoding
-}
-
 // since returns the columns from a slot and a name on. It copies the subjects, because removals
 // change them. The other columns only grow.
-func (ix *columns) since(slot, name int) *columnsPart {
-	p := &columnsPart{columns: columns{
-		offset: ix.offset[slot:], subject: slices.Clone(ix.subject[slot:]), back: ix.back[slot:], names: ix.names.since(name),
-	}}
-	p.size = 12 + 12*len(p.offset) + 4*p.names.len() + len(p.names.joined())
-	return p
-}
-
-// appendColumns encodes a block's columns from a slot and a name on.
-//
-// Shape, little-endian: slots u32 | names u32 | bytes of names u32 | offsets u32
-// each | subjects u32 each | back u32 each | ends of names u32 each | names.
-func appendColumns(dst []byte, ix *columns, slot, name int) []byte {
-	names := ix.names.since(name)
-	bytes := len(names.joined())
-	dst = slices.Grow(dst, 12+12*len(ix.offset[slot:])+4*names.len()+bytes)
-	dst = little.AppendUint32(dst, uint32(len(ix.offset[slot:])))
-	dst = little.AppendUint32(dst, uint32(names.len()))
-	dst = little.AppendUint32(dst, uint32(bytes))
-	for _, column := range [][]uint32{ix.offset, ix.subject, ix.back} {
-		for _, v := range column[slot:] {
-			dst = little.AppendUint32(dst, v)
-		}
+func (ix *columns) since(slot, name int) *format.Columns {
+	return &format.Columns{
+		Offset: ix.Offset[slot:], Subject: slices.Clone(ix.Subject[slot:]), Back: ix.Back[slot:], Names: ix.Names.Since(name),
 	}
-	for _, end := range names.ends {
-		dst = little.AppendUint32(dst, end-names.begin)
-	}
-	return append(dst, names.joined()...)
 }
 
 // readColumns reads a block's columns with read, which reads one chunk of them, and
 // notes what each part has. Errors: ErrCorrupt, those of read.
-func (b *block) readColumns(read func(position) ([]byte, error)) (*columns, error) {
+func (b *block) readColumns(read func(format.Place) ([]byte, error)) (*columns, error) {
 	ix := &columns{}
 	for i := range b.parts {
 		p := &b.parts[i]
@@ -97,79 +67,10 @@ func (b *block) readColumns(read func(position) ([]byte, error)) (*columns, erro
 		if err != nil {
 			return nil, err
 		}
-		if err := ix.decode(raw); err != nil {
-			return nil, err
+		if !ix.Decode(raw) {
+			return nil, ErrCorrupt
 		}
-		p.slots, p.names = len(ix.offset), ix.names.len()
+		p.slots, p.names = len(ix.Offset), ix.Names.Len()
 	}
 	return ix, nil
 }
-
-// decode adds the columns in b, and keeps b. It checks every number, so that later
-// code cannot exceed any bounds.
-func (ix *columns) decode(b []byte) error {
-	if len(b) < 12 {
-		return ErrCorrupt
-	}
-	slots, names, bytes := uint64(little.Uint32(b)), uint64(little.Uint32(b[4:])), uint64(little.Uint32(b[8:]))
-	if uint64(len(b)) != 12+12*slots+4*names+bytes {
-		return ErrCorrupt
-	}
-	b = b[12:]
-	all := numbersOf(b[:12*slots])
-	b = b[12*slots:]
-	text := b[4*names:]
-	ends := numbersOf(b[:4*names])
-	from := uint32(0)
-	for _, end := range ends {
-		if end < from || uint64(end) > bytes {
-			return ErrCorrupt
-		}
-		from = end
-	}
-	if uint64(from) != bytes {
-		return ErrCorrupt
-	}
-	if part := (nameList{ends: ends, text: slices.Clip(text)}); ix.names.len() == 0 {
-		ix.names = part
-	} else {
-		for i := range uint32(part.len()) {
-			ix.names.add(part.at(i))
-		}
-	}
-	before := uint32(0)
-	if n := len(ix.offset); n > 0 {
-		before = ix.offset[n-1]
-	}
-	offsets, subjects, back := all[:slots:slots], all[slots:2*slots:2*slots], all[2*slots:]
-	for i, offset := range offsets {
-		word := subjects[i]
-		if offset < before || (word&slotAbsent == 0 && int(word&slotName) >= ix.names.len()) {
-			return ErrCorrupt
-		}
-		before = offset
-	}
-	if len(ix.offset) == 0 {
-		ix.offset, ix.subject, ix.back = offsets, subjects, back
-		return nil
-	}
-	ix.offset, ix.subject, ix.back = append(ix.offset, offsets...), append(ix.subject, subjects...), append(ix.back, back...)
-	return nil
-}
-
-// numbersOf returns the u32 numbers in b. It keeps b if the machine has the byte
-// order of the format.
-func numbersOf(b []byte) []uint32 {
-	n := len(b) / 4
-	if p := unsafe.SliceData(b); n > 0 && nativeLittle && uintptr(unsafe.Pointer(p))%4 == 0 {
-		return unsafe.Slice((*uint32)(unsafe.Pointer(p)), n)[:n:n]
-	}
-	all := make([]uint32, n)
-	for i := range all {
-		all[i] = little.Uint32(b[4*i:])
-	}
-	return all
-}
-
-// nativeLittle reports whether the machine stores the low byte first.
-var nativeLittle = binary.NativeEndian.Uint16([]byte{1, 0}) == 1

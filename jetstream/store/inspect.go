@@ -12,6 +12,7 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -207,7 +208,7 @@ func unreadable(err error) bool { return isBroken(err) || machine.IsIOFailure(er
 func (in *inspection) summary() error {
 	in.disk.bind = in.identity
 	var err error
-	if in.codec, err = in.newFormat(); err != nil {
+	if in.codec, err = in.newCodec(); err != nil {
 		return err
 	}
 	i := in.Inspection
@@ -246,12 +247,12 @@ func (in *inspection) folder() error {
 
 // block checks one block: its file, chunks, records and columns.
 func (in *inspection) block(b *block) error {
-	info := BlockInfo{File: b.key().name(), First: b.first, Next: b.next(), Msgs: b.live, Live: b.bytes,
+	info := BlockInfo{File: b.key().Name(), First: b.first, Next: b.next(), Msgs: b.live, Live: b.bytes,
 		Bytes: int(b.end), Chunks: len(b.chunks), Sealed: b.sealed}
 	full := in.path(info.File)
 	if in.tell.Shallow {
 		for _, c := range b.chunks {
-			info.Stored += c.place.room()
+			info.Stored += c.place.Room()
 		}
 	} else if b.size > 0 {
 		size, err := in.fileSize(b, full)
@@ -263,7 +264,7 @@ func (in *inspection) block(b *block) error {
 		}
 		found := &columns{ids: map[string]uint32{}}
 		for _, c := range b.chunks {
-			info.Stored += c.place.room()
+			info.Stored += c.place.Room()
 			if err := in.chunk(b, c, full, size, found, &info); err != nil {
 				return err
 			}
@@ -301,12 +302,12 @@ func (in *inspection) columnsAt(b *block, full string, size int64) (*columns, er
 		return nil, nil
 	}
 	at := int64(0)
-	ix, err := b.readColumns(func(p position) ([]byte, error) {
-		if at = p.off; at+p.room() > size {
+	ix, err := b.readColumns(func(p format.Place) ([]byte, error) {
+		if at = p.Off; at+p.Room() > size {
 			return nil, ErrCorrupt
 		}
-		in.read(p.room())
-		return in.readChunk(nil, b, kindIndex, p)
+		in.read(p.Room())
+		return in.readChunk(nil, b, format.KindColumns, p)
 	})
 	if err == nil {
 		return ix, nil
@@ -321,14 +322,14 @@ func (in *inspection) columnsAt(b *block, full string, size int64) (*columns, er
 // chunk checks a chunk and adds its records to found.
 func (in *inspection) chunk(b *block, c *chunk, full string, size int64, found *columns, info *BlockInfo) error {
 	p := c.place
-	if p.off+p.room() > size {
+	if p.Off+p.Room() > size {
 		if size > 0 {
-			in.lostBetween(b, full, p.off, b.first+Seq(len(found.offset)), c.start, c.start+c.size, "chunk is beyond the end of the file")
+			in.lostBetween(b, full, p.Off, b.first+Seq(len(found.Offset)), c.start, c.start+c.size, "chunk is beyond the end of the file")
 		}
 		return nil
 	}
-	records, err := in.readChunk(nil, b, kindRecords, p)
-	in.read(p.room())
+	records, err := in.readChunk(nil, b, format.KindRecords, p)
+	in.read(p.Room())
 	packed := in.packed(b, p)
 	if packed {
 		info.Packed++
@@ -341,19 +342,19 @@ func (in *inspection) chunk(b *block, c *chunk, full string, size int64, found *
 	}
 	good := 0
 	return in.records(b, c, records, full, found, packed, &good, func(offset int64, from, to uint32, text string) {
-		in.lostBetween(b, full, offset, b.first+Seq(len(found.offset)), from, to, text)
+		in.lostBetween(b, full, offset, b.first+Seq(len(found.Offset)), from, to, text)
 	})
 }
 
 // packed reports whether the chunk at p is compressed or encrypted, so that an
 // offset in the block is not an offset in the file.
-func (in *inspection) packed(b *block, p position) bool {
-	var head [chunkHead]byte
+func (in *inspection) packed(b *block, p format.Place) bool {
+	var head [format.ChunkHead]byte
 	if b.file == nil {
 		return false
 	}
-	n, _ := b.file.ReadAt(head[:], p.off) // readChunk has already reported errors
-	return n == chunkHead && (head[6] != codecNone || head[7] != uint8(NoCipher))
+	n, _ := b.file.ReadAt(head[:], p.Off) // readChunk has already reported errors
+	return n == format.ChunkHead && format.Packed(head[:])
 }
 
 // badChunk reports a damaged chunk. If the chunk is neither compressed nor
@@ -361,11 +362,11 @@ func (in *inspection) packed(b *block, p position) bool {
 // records to the Inspector, although the server would not deliver them, and
 // reports the place of the first bad record.
 func (in *inspection) badChunk(b *block, c *chunk, full string, found *columns, packed bool, cause error) error {
-	p, from := c.place, len(found.offset)
-	text, offset := cause.Error(), p.off
-	raw := make([]byte, p.stored)
-	if !packed && b.file != nil && p.stored == c.size {
-		if _, err := b.file.ReadAt(raw, p.off+chunkHead); err == nil {
+	p, from := c.place, len(found.Offset)
+	text, offset := cause.Error(), p.Off
+	raw := make([]byte, p.Stored)
+	if !packed && b.file != nil && p.Stored == c.size {
+		if _, err := b.file.ReadAt(raw, p.Off+format.ChunkHead); err == nil {
 			good, bad := 0, 0
 			if err := in.records(b, c, raw, full, found, false, &good, func(at int64, _, _ uint32, _ string) {
 				if bad++; bad == 1 {
@@ -378,7 +379,7 @@ func (in *inspection) badChunk(b *block, c *chunk, full string, found *columns, 
 		}
 	}
 	in.lostBetween(b, full, offset, b.first+Seq(from), c.start, c.start+c.size, text)
-	found.pad(in.slotsBelow(b, c.start+c.size, len(found.offset)), c.start+c.size)
+	found.pad(in.slotsBelow(b, c.start+c.size, len(found.Offset)), c.start+c.size)
 	return nil
 }
 
@@ -389,9 +390,9 @@ func (in *inspection) records(b *block, c *chunk, records []byte, full string, f
 	good *int, bad func(offset int64, from, to uint32, text string)) error {
 	var m Message
 	for at := uint32(0); at < c.size; {
-		offset := c.place.off
+		offset := c.place.Off
 		if !packed {
-			offset += chunkHead + int64(at)
+			offset += format.ChunkHead + int64(at)
 		}
 		n := uint32(recordLen(records[min(int(at), len(records)):]))
 		if n == 0 || at+n > c.size {
@@ -407,12 +408,12 @@ func (in *inspection) records(b *block, c *chunk, records []byte, full string, f
 		}
 		slot := int64(seq) - int64(b.first)
 		switch {
-		case err != nil || slot < int64(len(found.offset)) || slot >= int64(b.slots):
+		case err != nil || slot < int64(len(found.Offset)) || slot >= int64(b.slots):
 			bad(offset, c.start+at, c.start+at+n, "record is not valid")
 		case gone:
 			*good++
 			found.pad(int(slot), c.start+at)
-			found.push(c.start+at, slotAbsent|slotErased, chainNone)
+			found.push(c.start+at, format.SlotAbsent|format.SlotErased, format.ChainNone)
 		default:
 			*good++
 			found.pad(int(slot), c.start+at)
@@ -428,7 +429,7 @@ func (in *inspection) records(b *block, c *chunk, records []byte, full string, f
 // record handles one good record.
 func (in *inspection) record(found *columns, at uint32, m *Message, full string, offset int64) error {
 	in.sharpen(m.Seq)
-	found.push(at, found.word(m), chainFar)
+	found.push(at, found.word(m), format.ChainFar)
 	live := in.live(m.Seq)
 	if live {
 		in.subjects[string(m.Subject)] = struct{}{}
@@ -453,7 +454,7 @@ func (in *inspection) live(seq Seq) bool {
 func (in *inspection) lostBetween(b *block, full string, offset int64, first Seq, from, to uint32, text string) {
 	end := b.next()
 	switch ix := in.stored; {
-	case ix != nil && len(ix.offset) > 0 && to <= ix.offset[len(ix.offset)-1]:
+	case ix != nil && len(ix.Offset) > 0 && to <= ix.Offset[len(ix.Offset)-1]:
 		first = b.first + Seq(in.slotsBelow(b, from, 0))
 		end = b.first + Seq(in.slotsBelow(b, to, 0))
 	default:
@@ -480,7 +481,7 @@ func (in *inspection) slotsBelow(b *block, offset uint32, otherwise int) int {
 	if in.stored == nil {
 		return otherwise
 	}
-	n := sort.Search(len(in.stored.offset), func(i int) bool { return in.stored.offset[i] >= offset })
+	n := sort.Search(len(in.stored.Offset), func(i int) bool { return in.stored.Offset[i] >= offset })
 	return min(n, b.slots)
 }
 
@@ -505,17 +506,17 @@ func (in *inspection) compare(b *block, full string, found *columns) {
 	if stored == nil {
 		return
 	}
-	n := min(len(stored.offset), len(found.offset))
+	n := min(len(stored.Offset), len(found.Offset))
 	for slot := range n {
 		seq := b.first + Seq(slot)
-		if !in.live(seq) || found.subject[slot]&slotAbsent != 0 {
+		if !in.live(seq) || found.Subject[slot]&format.SlotAbsent != 0 {
 			continue
 		}
-		s, f := stored.subject[slot], found.subject[slot]
-		const flags = slotHeader | slotTTL | slotFlag
-		if s&slotAbsent != 0 || stored.offset[slot] != found.offset[slot] || s&flags != f&flags ||
-			stored.names.at(s&slotName) != found.names.at(f&slotName) {
-			in.find(Damage, full, b.parts[0].place.off, "the index contradicts the record of message %d", seq).Lost =
+		s, f := stored.Subject[slot], found.Subject[slot]
+		const flags = format.SlotHeader | format.SlotTTL | format.SlotFlag
+		if s&format.SlotAbsent != 0 || stored.Offset[slot] != found.Offset[slot] || s&flags != f&flags ||
+			stored.Names.At(s&format.SlotName) != found.Names.At(f&format.SlotName) {
+			in.find(Damage, full, b.parts[0].place.Off, "the index contradicts the record of message %d", seq).Lost =
 				seqset.Range{First: uint64(seq), Last: uint64(seq)}
 			return
 		}

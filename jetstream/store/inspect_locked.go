@@ -1,12 +1,6 @@
 package store
 
-import (
-	"io"
-
-	"github.com/cespare/xxhash/v2"
-
-	"peregrine/internal/vfs"
-)
+import "peregrine/jetstream/store/internal/format"
 
 // lockedBlock checks a block file of a stream whose key is missing. It can only
 // follow the heads of the chunks. Where the file should end is in the state,
@@ -20,7 +14,7 @@ func (in *inspection) lockedBlock(full string, size int64) error {
 	defer f.Close()
 	bad := int64(-1)
 	for off := int64(0); off < size; {
-		room, ok, err := lockedChunk(f, off, size)
+		room, ok, err := format.CheckWithoutKey(f, off, size)
 		if err != nil {
 			return err
 		}
@@ -38,34 +32,4 @@ func (in *inspection) lockedBlock(full string, size int64) error {
 		in.find(Note, full, bad, "no valid chunk from here on: begun after the last checkpoint, or damaged")
 	}
 	return nil
-}
-
-// lockedChunk checks the sum of the chunk at off and returns the size of the
-// chunk in the file. Without a chunk at off it returns the size of one file
-// system block, and false.
-func lockedChunk(f io.ReaderAt, off, size int64) (room int64, ok bool, err error) {
-	var head [chunkHead]byte
-	if n, err := f.ReadAt(head[:], off); n < len(head) {
-		return vfs.BlockSize, false, hideEOF(err)
-	}
-	p := position{off: off, stored: little.Uint32(head[8:])}
-	if little.Uint32(head[:]) != magicChunk || head[4] != chunkVersion || off+chunkHead+int64(p.stored) > size {
-		return vfs.BlockSize, false, nil
-	}
-	sum := xxhash.New()
-	n, err := io.Copy(sum, io.NewSectionReader(f, off+chunkHead, int64(p.stored)))
-	if err != nil {
-		return vfs.BlockSize, false, err
-	}
-	if n < int64(p.stored) || sum.Sum64() != little.Uint64(head[48:]) {
-		return vfs.BlockSize, false, nil
-	}
-	return p.room(), true, nil
-}
-
-func hideEOF(err error) error {
-	if err == io.EOF {
-		return nil
-	}
-	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -158,7 +159,7 @@ func usedByte(t *testing.T, w *world, name string, at int64) bool {
 		t.Fatal(err)
 	}
 	chunk := vfs.AlignDown(at)
-	return little.Uint32(b[chunk:]) == magicChunk && at-chunk < chunkHead+int64(little.Uint32(b[chunk+8:]))
+	return string(b[chunk:chunk+4]) == "PGCK" && at-chunk < format.ChunkHead+int64(little.Uint32(b[chunk+8:]))
 }
 
 func checkInspection(t *testing.T, what string, w *world, broken *vfs.Mem, o Options, m *model, name string, must bool) {

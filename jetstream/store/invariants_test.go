@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"peregrine/internal/base/invariant"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // Each assertion finds a planted fault.
@@ -28,7 +29,7 @@ func TestInvariantsAreAsserted(t *testing.T) {
 		{2, func(s *Messages) { s.options.Log = (*stuckLog)(nil); s.checkpoints.stateJob(early) }},
 		{3, func(s *Messages) { s.blocks[len(s.blocks)-1].size = 0; add(s); checkpoint(s) }},
 		{4, func(s *Messages) { s.deleted.Add(5, 5); s.checkChange(nil) }},
-		{4, func(s *Messages) { s.blocks[0].ix.subject[2] |= slotAbsent; checkpoint(s) }},
+		{4, func(s *Messages) { s.blocks[0].ix.Subject[2] |= format.SlotAbsent; checkpoint(s) }},
 		{5, func(s *Messages) { s.subjects.FindString("s.1").last = 2; checkpoint(s) }},
 		{6, func(s *Messages) { s.blockFiles.addGarbage(garbage{file: s.blocks[0].key()}); checkpoint(s) }},
 		{7, func(s *Messages) { s.direct.track(s.blocks[0], s.blocks[0].chunks[0], &Direct{}); checkpoint(s) }},
@@ -37,7 +38,7 @@ func TestInvariantsAreAsserted(t *testing.T) {
 		s, _ := outageStream(t, 0, true)
 		func() {
 			defer func() {
-				if got := fmt.Sprint(recover()); !strings.HasPrefix(got, fmt.Sprintf("store: invariant I%d:", c.number)) {
+				if got := fmt.Sprint(recover()); !strings.Contains(got, fmt.Sprintf("store: invariant I%d:", c.number)) {
 					t.Errorf("I%d: got %s", c.number, got)
 				}
 			}()

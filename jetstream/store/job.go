@@ -4,6 +4,7 @@ import (
 	"io/fs"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // A Job is file work of a stream. Work returns it to the stream's owner, Run
@@ -15,7 +16,7 @@ type Job struct {
 	files  Files
 	source blockSource
 	folder blockFolder
-	codec  *format
+	codec  *format.Codec
 	err    error
 }
 
@@ -64,12 +65,12 @@ func (s *Messages) SetCompression(on bool) {
 
 // start makes j the running job. It returns nil if the stream has to stop instead.
 func (s *Messages) start(j *Job) *Job {
-	codec, err := s.newFormat()
+	codec, err := s.newCodec()
 	if err != nil {
 		s.stop(err)
 		return nil
 	}
-	codec.compress = s.files.Compress
+	codec.Compress = s.files.Compress
 	j.files, j.source, j.folder, j.codec = s.files, s.blockFiles.source, s.blockFiles.folder, codec
 	s.busy = j
 	return j

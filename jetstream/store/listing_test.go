@@ -1,16 +1,20 @@
 package store
 
-import "testing"
+import (
+	"testing"
+
+	"peregrine/jetstream/store/internal/format"
+)
 
 // A checkpoint may list a file as garbage that a later entry of the log uses. A compaction of that block is no stranger's file.
 func TestLaterGenerationOfGarbageIsUnfinished(t *testing.T) {
-	bf := &blockFiles{garbage: []garbage{{file: fileKey{5, 1}}}}
+	bf := &blockFiles{garbage: []garbage{{file: format.File{Block: 5, Generation: 1}}}}
 	b := &block{id: 7}
 	b.generation = 1
 	l := bf.newListing([]*block{b}, 9)
-	for file, want := range map[fileKey]bool{{5, 0}: false, {5, 2}: true, {6, 2}: false, {7, 0}: false, {7, 2}: true, {9, 0}: true} {
+	for file, want := range map[format.File]bool{{5, 0}: false, {5, 2}: true, {6, 2}: false, {7, 0}: false, {7, 2}: true, {9, 0}: true} {
 		if got := l.avoid(file); got != want {
-			t.Errorf("%s is unfinished: %v, want %v", file.name(), got, want)
+			t.Errorf("%s is unfinished: %v, want %v", file.Name(), got, want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // A replica that catches up changes its stream without a checkpoint, so a crash or a reload returns to the old state. To
@@ -17,7 +18,7 @@ import (
 //	CatchUp … ─▶ SavePartial … ─▶ crash, Open ─▶ OpenPartial ─▶ CatchUp … ─▶ DropPartial ─▶ checkpoint
 //
 // The file has the format of a state. Its body begins with three uvarints: the last sequence of the old state, its own last
-// sequence, and the owner's label. A program that does not know the file removes the garbage, and OpenPartial then fails.
+// sequence, and the owner's label. A release that does not know the file removes the garbage, and OpenPartial then fails.
 
 const partialEnding = ".partial"
 
@@ -202,7 +203,7 @@ func (cp *Checkpointer) loadPartial(base Seq) error {
 	b := s.blocks[i]
 	defer s.blockFiles.closeBlock(b)
 	for _, c := range b.chunks {
-		if _, err := s.readChunk(nil, b, kindRecords, c.place); err != nil {
+		if _, err := s.readChunk(nil, b, format.KindRecords, c.place); err != nil {
 			return err
 		}
 	}

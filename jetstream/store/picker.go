@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 const (
@@ -31,18 +32,18 @@ type Picker struct {
 	spare int    // its bytes that the remaining messages do not need
 	keep  *Chunks
 
-	name     string      // of file
-	file     blockReader // nil: none is open
-	window   []byte      // a part of file, in scratch or in out
-	off      int64       // where window begins in file
-	inPlace  bool        // window is in out
-	records  []byte      // of the last whole chunk; nil: none
-	position position    // of that chunk
+	name     string       // of file
+	file     blockReader  // nil: none is open
+	window   []byte       // a part of file, in scratch or in out
+	off      int64        // where window begins in file
+	inPlace  bool         // window is in out
+	records  []byte       // of the last whole chunk; nil: none
+	position format.Place // of that chunk
 
 	scratch []byte
 	decoded []byte // memory for records
-	codec   *format
-	codecID formatID
+	codec   *format.Codec
+	codecID codecID
 }
 
 // Read reads the messages of views into msgs. Their content goes to buf, or to new memory if buf is too small. A little more room than
@@ -209,26 +210,26 @@ func (p *Picker) chunk(v *View) ([]byte, error) {
 	if p.records != nil && p.position == at {
 		return p.records, nil
 	}
-	if id := b.disk.formatID(); p.codec == nil || p.codecID != id {
-		codec, err := b.disk.newFormat()
+	if id := b.disk.codecID(); p.codec == nil || p.codecID != id {
+		codec, err := b.disk.newCodec()
 		if err != nil {
 			return nil, err
 		}
 		p.codec, p.codecID = codec, id
 	}
 	p.window, p.records = nil, nil
-	stored := p.memory(chunkHead + int(at.stored))
-	n, err := p.file.ReadAt(stored, at.off)
+	stored := p.memory(format.ChunkHead + int(at.Stored))
+	n, err := p.file.ReadAt(stored, at.Off)
 	if err != nil && err != io.EOF {
-		return nil, fmt.Errorf("store: read %s at %d: %w", b.name, at.off, err)
+		return nil, fmt.Errorf("store: read %s at %d: %w", b.name, at.Off, err)
 	}
 	var records []byte
 	if kept := p.keep.find(v); kept != nil {
-		records, err = p.codec.openChunk(nil, stored[:n], kindRecords, b.address(at), at)
+		records, err = openChunk(p.codec, nil, stored[:n], format.KindRecords, b.address(at), at)
 		kept.records = records
 	} else {
 		var inPlace bool
-		if records, inPlace, err = p.codec.openInPlace(p.decoded[:0], stored[:n], kindRecords, b.address(at), at); !inPlace {
+		if records, inPlace, err = openInPlace(p.codec, p.decoded[:0], stored[:n], format.KindRecords, b.address(at), at); !inPlace {
 			p.decoded = records
 		}
 	}
@@ -259,7 +260,7 @@ func (v *View) warmNextBlock() {
 
 // inFile returns the range of a cold record in its file, if its chunk is in the clear.
 func (v *View) inFile() (from, to int64) {
-	at := v.cold.places[v.chunk].off + chunkHead
+	at := v.cold.places[v.chunk].Off + format.ChunkHead
 	return at + int64(v.from), at + int64(v.to)
 }
 
@@ -267,7 +268,7 @@ func (v *View) inFile() (from, to int64) {
 // its chunk.
 func (v *View) Separate() bool {
 	b := v.cold
-	return b != nil && !b.files.Compress && len(b.files.Keys) == 0 && v.to <= b.places[v.chunk].stored
+	return b != nil && !b.files.Compress && len(b.files.Keys) == 0 && v.to <= b.places[v.chunk].Stored
 }
 
 // Moved reports whether the message of v is in another place than the earlier view old tells.

@@ -206,7 +206,7 @@ func miscounted(s *Messages) int {
 	n := s.cache.cached
 	for _, b := range s.blocks {
 		for _, c := range b.chunks {
-			if c.place.written() {
+			if c.place.Written() {
 				n -= len(c.mem)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // Sizes for reading in order.
@@ -25,11 +26,11 @@ type Reader struct {
 	// Misses counts the chunks that were read from disk.
 	Misses atomic.Uint64
 
-	block *coldBlock // block of the last chunk
-	index int        // index of the last chunk in its block
-	chunk []byte     // records of the last chunk, nil if there is none
-	codec *format    // codec of the last chunk's stream
-	plain []byte     // memory for a chunk that was compressed or encrypted
+	block *coldBlock    // block of the last chunk
+	index int           // index of the last chunk in its block
+	chunk []byte        // records of the last chunk, nil if there is none
+	codec *format.Codec // codec of the last chunk's stream
+	plain []byte        // memory for a chunk that was compressed or encrypted
 
 	piece *piece   // piece with the last chunk
 	ahead []*piece // pieces read in advance, in order
@@ -125,7 +126,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 	}
 	inOrder := r.chunk != nil && r.block.follow(r.index).is(b, index)
 	if r.chunk = nil; r.codec == nil || r.block == nil || r.block.disk != b.disk {
-		codec, err := b.disk.newFormat()
+		codec, err := b.disk.newCodec()
 		if err != nil {
 			return err
 		}
@@ -139,7 +140,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 	if err != nil {
 		return err
 	}
-	if inOrder && (index == 0 || r.block.name != b.name) && b.next != nil && b.next.index.written() {
+	if inOrder && (index == 0 || r.block.name != b.name) && b.next != nil && b.next.index.Written() {
 		b.files.background(b.next.warm)
 	}
 	r.block, r.index, r.chunk = b, index, chunk
@@ -153,19 +154,19 @@ func (r *Reader) read(b *coldBlock, index int) error {
 // warm reads a block's columns into the page cache once, if the stream's owner will have to load them. Errors are ignored here;
 // the owner gets them when it reads the columns.
 func (c *coldBlock) warm() {
-	if c.index.written() && !c.warmed.Swap(true) {
-		readThrough(c.source, c.key, c.index.off, c.index.off+c.index.room())
+	if c.index.Written() && !c.warmed.Swap(true) {
+		readThrough(c.source, c.key, c.index.Off, c.index.Off+c.index.Room())
 	}
 }
 
 // open checks a chunk of the piece and returns its records.
 func (p *piece) open(r *Reader, b *coldBlock, index int) ([]byte, error) {
 	place := b.places[index]
-	at := place.off - p.block.places[p.from].off
-	if at+chunkHead+int64(place.stored) > int64(p.n) {
-		return nil, fmt.Errorf("store: read %s at %d: cut short: %w", b.name, place.off, ErrCorrupt)
+	at := place.Off - p.block.places[p.from].Off
+	if at+format.ChunkHead+int64(place.Stored) > int64(p.n) {
+		return nil, fmt.Errorf("store: read %s at %d: cut short: %w", b.name, place.Off, ErrCorrupt)
 	}
-	chunk, inPlace, err := r.codec.openInPlace(r.plain[:0], p.buf[at:p.n], kindRecords, b.address(place), place)
+	chunk, inPlace, err := openInPlace(r.codec, r.plain[:0], p.buf[at:p.n], format.KindRecords, b.address(place), place)
 	if !inPlace {
 		r.plain = chunk
 	}
@@ -259,7 +260,7 @@ func (p *piece) has(b *coldBlock, index int) bool {
 
 func (p *piece) size() int {
 	first, last := p.block.places[p.from], p.block.places[p.to-1]
-	return int(last.off + last.room() - first.off)
+	return int(last.Off + last.Room() - first.Off)
 }
 
 // load reads the piece. If the file ends earlier, that is not an error here.
@@ -272,7 +273,7 @@ func (p *piece) load() {
 		return
 	}
 	defer f.Close()
-	off := b.places[p.from].off
+	off := b.places[p.from].Off
 	if p.n, err = f.ReadAt(p.buf[:p.size()], off); err != nil && err != io.EOF {
 		p.err = fmt.Errorf("store: read %s at %d: %w", b.name, off, err)
 	}
@@ -287,12 +288,12 @@ type spot struct {
 // follow returns the chunk that comes after another one when reading in order.
 func (c *coldBlock) follow(index int) spot {
 	if index++; index < len(c.places) {
-		if c.places[index].written() {
+		if c.places[index].Written() {
 			return spot{c, index}
 		}
 		return spot{}
 	}
-	if c.next != nil && len(c.next.places) > 0 && c.next.places[0].written() {
+	if c.next != nil && len(c.next.places) > 0 && c.next.places[0].Written() {
 		return spot{c.next, 0}
 	}
 	return spot{}
@@ -308,7 +309,7 @@ func (c *coldBlock) run(index int) int {
 	first, end := c.places[index], index+1
 	for before := first; end < len(c.places); end++ {
 		p := c.places[end]
-		if !p.written() || p.off < before.off || p.off+p.room()-first.off > readBytes {
+		if !p.Written() || p.Off < before.Off || p.Off+p.Room()-first.Off > readBytes {
 			break
 		}
 		before = p

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // countedFS counts the reads of blocks, and can break one place of a file.
@@ -180,7 +181,7 @@ func TestReadInOrderDamaged(t *testing.T) {
 	b := s.blocks[1]
 	c := b.chunks[7]
 	name := s.blockFiles.path(b)
-	if err := fsys.FlipBit(name, 8*(c.place.off+5000)); err != nil {
+	if err := fsys.FlipBit(name, 8*(c.place.Off+5000)); err != nil {
 		t.Fatal(err)
 	}
 	lost := seqsWhere(n, func(seq Seq) bool {
@@ -192,7 +193,7 @@ func TestReadInOrderDamaged(t *testing.T) {
 			t.Fatal("no columns")
 		}
 		from, to := b.record(slot)
-		at := c.start + 5000 - chunkHead
+		at := c.start + 5000 - format.ChunkHead
 		return from <= at && at < to // other records of the chunk are good by themselves
 	})
 	var r Reader

@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
+	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -17,7 +18,7 @@ const (
 	recordMin  = recordHead + recordSum
 
 	recordErased  = 1 // only the head is left
-	recordFlagged = 2 // see Message.Flagged
+	recordFlagged = 2 // the stream's owner has flagged the message, to find it later
 )
 
 // recordSize returns the size of a message's record.
@@ -152,3 +153,6 @@ func (m *Message) deadline() (int64, bool) {
 
 // lengthAt reads a length that may be damaged. The result is above all limits then, but sums of it fit an int of 32 bits.
 func lengthAt(b []byte) int { return int(min(little.Uint32(b), 1<<29)) }
+
+// viewOf returns b as a string without copying it.
+func viewOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

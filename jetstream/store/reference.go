@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 const referenceHead = 32
@@ -17,14 +18,14 @@ const referenceHead = 32
 // u32 | sum of the chunk's head u64 | head of the record (putRecordHead) | subject |
 // xxh64 of all before it u64, turned by bind. within is the offset of the record in a
 // shared chunk; it is zero for logReference.
-func appendReference(dst []byte, m *Message, b *block, p position, bind uint64) []byte {
+func appendReference(dst []byte, m *Message, b *block, p format.Place, bind uint64) []byte {
 	from := len(dst)
 	dst = little.AppendUint32(dst, b.id)
 	dst = little.AppendUint32(dst, b.generation)
-	dst = little.AppendUint64(dst, uint64(p.off))
-	dst = little.AppendUint32(dst, p.stored)
+	dst = little.AppendUint64(dst, uint64(p.Off))
+	dst = little.AppendUint32(dst, p.Stored)
 	dst = little.AppendUint32(dst, 0)
-	dst = little.AppendUint64(dst, p.sum)
+	dst = little.AppendUint64(dst, p.Sum)
 	var head [recordHead]byte
 	putRecordHead(head[:], m)
 	dst = append(dst, head[:]...)
@@ -35,7 +36,7 @@ func appendReference(dst []byte, m *Message, b *block, p position, bind uint64) 
 // reference is the log record of a message that was written directly.
 type reference struct {
 	id, generation uint32
-	position       position
+	position       format.Place
 	within         uint32  // offset of the record in its chunk
 	size           int     // of the record
 	header         bool    // there is one
@@ -49,19 +50,19 @@ func referenceOf(kind uint8, b []byte, bind uint64) (r reference, err error) {
 		return r, ErrCorrupt
 	}
 	r.id, r.generation = little.Uint32(b), little.Uint32(b[4:])
-	r.position = position{off: int64(little.Uint64(b[8:])), stored: little.Uint32(b[16:]), sum: little.Uint64(b[24:])}
+	r.position = format.Place{Off: int64(little.Uint64(b[8:])), Stored: little.Uint32(b[16:]), Sum: little.Uint64(b[24:])}
 	head := b[referenceHead : referenceHead+recordHead]
 	r.size = lengthAt(head)
 	subject, header := int(little.Uint16(head[4:])), lengthAt(head[8:])
 	payload := r.size - recordMin - subject - header
-	fits := r.size == int(r.position.stored)
+	fits := r.size == int(r.position.Stored)
 	if kind == logShared {
 		r.within = little.Uint32(b[20:])
-		fits = r.position.stored <= chunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.position.stored)
+		fits = r.position.Stored <= format.ChunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.position.Stored)
 	}
 	if r.size > RecordBytesMax || !fits || header > HeaderBytesMax || payload < 0 ||
-		end-referenceHead-recordHead != subject || r.position.off < 0 || r.position.off%vfs.BlockSize != 0 ||
-		r.position.off > 1<<40 || !r.position.written() || r.id == 1<<32-1 {
+		end-referenceHead-recordHead != subject || r.position.Off < 0 || r.position.Off%vfs.BlockSize != 0 ||
+		r.position.Off > 1<<40 || !r.position.Written() || r.id == 1<<32-1 {
 		return r, ErrCorrupt
 	}
 	m := &r.message
@@ -93,21 +94,21 @@ func (re *replayer) replayReference(r *reference) error {
 	if !s.plain() {
 		s.blockFiles.markErasing(b) // it is not encrypted, but should be
 	}
-	s.blockFiles.takeUpTo(b, r.position.end())
+	s.blockFiles.takeUpTo(b, r.position.End())
 	if r.within > 0 {
 		c := b.continued(r.position, r.within)
 		if c == nil { // the log has lost an earlier reference
 			return re.replayCopy(r)
 		}
-		return s.arrive(&r.message, r.size, r.header, func() { s.cache.lengthen(c, r.size) })
+		return s.addMessage(&r.message, r.size, r.header, func() { s.cache.growChunk(c, r.size) })
 	}
-	return s.arrive(&r.message, r.size, r.header, func() {
+	return s.addMessage(&r.message, r.size, r.header, func() {
 		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.position, done: true, told: true})
 	})
 }
 
-// lengthen adds the next record of a chunk that is on disk.
-func (cc *chunkCache) lengthen(c *chunk, size int) {
+// growChunk adds the next record of a chunk that is on disk.
+func (cc *chunkCache) growChunk(c *chunk, size int) {
 	cc.forget(c) // a read has kept only the earlier records
 	c.size += uint32(size)
 	c.mem = nil
@@ -122,12 +123,12 @@ func (s *Messages) CheckReferences(visit func(seq Seq, file string, off int64, e
 			if !c.told || b.ix == nil {
 				continue
 			}
-			slot := sort.Search(len(b.ix.offset), func(i int) bool { return b.ix.offset[i] > c.start }) - 1
-			_, err := s.readChunk(nil, b, kindRecords, c.place)
+			slot := sort.Search(len(b.ix.Offset), func(i int) bool { return b.ix.Offset[i] > c.start }) - 1
+			_, err := s.readChunk(nil, b, format.KindRecords, c.place)
 			s.blockFiles.release(b)
-			for ; err != nil && slot >= 0 && slot < b.slots && b.ix.offset[slot] < c.start+c.size; slot++ {
-				if b.ix.subject[slot]&slotAbsent == 0 {
-					visit(b.first+Seq(slot), s.blockFiles.path(b), c.place.off, err)
+			for ; err != nil && slot >= 0 && slot < b.slots && b.ix.Offset[slot] < c.start+c.size; slot++ {
+				if b.ix.Subject[slot]&format.SlotAbsent == 0 {
+					visit(b.first+Seq(slot), s.blockFiles.path(b), c.place.Off, err)
 				}
 			}
 		}
@@ -143,7 +144,7 @@ func (re *replayer) referred(r *reference) *block {
 			continue
 		}
 		if i+1 < len(s.blocks) || b.sealed || b.ix == nil || b.generation != r.generation {
-			s.blockFiles.takeUpTo(b, r.position.end()) // later writes must go behind this chunk
+			s.blockFiles.takeUpTo(b, r.position.End()) // later writes must go behind this chunk
 			return nil
 		}
 		return b
@@ -163,17 +164,18 @@ func (re *replayer) referred(r *reference) *block {
 // replayCopy reads the message of a reference and stores it again.
 func (re *replayer) replayCopy(r *reference) error {
 	s := re.stream
-	f, err := s.blockFiles.source.open(fileKey{r.id, r.generation}, 0)
+	file := format.File{Block: r.id, Generation: r.generation}
+	f, err := s.blockFiles.source.open(file, 0)
 	if err != nil {
 		return fmt.Errorf("store: replay %d: %w", r.message.Seq, err)
 	}
 	defer f.Close()
-	records, err := readAtPosition(nil, f, s.codec, kindRecords, address{r.id, r.generation, r.position.off}, r.position)
+	records, err := readAtPosition(nil, f, s.codec, format.KindRecords, file.At(r.position.Off), r.position)
 	if err != nil {
 		return err
 	}
 	var m Message
-	if len(records) != int(r.position.stored) {
+	if len(records) != int(r.position.Stored) {
 		return ErrCorrupt
 	}
 	if err := recordOf(records[r.within:][:r.size], &m, s.identity); err != nil {

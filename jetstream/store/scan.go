@@ -1,5 +1,7 @@
 package store
 
+import "peregrine/jetstream/store/internal/format"
+
 // chooser decides which slots of one block match a filter.
 type chooser struct {
 	filter  Filter
@@ -24,7 +26,7 @@ func choose(f Filter) chooser {
 // remembered only if names are likely to occur twice.
 func (se *searcher) enter(c *chooser, b *block, slots int) {
 	c.ix, c.memo = b.ix, nil
-	names := b.ix.names.len()
+	names := b.ix.Names.Len()
 	if c.every || names > slots/2 {
 		return
 	}
@@ -37,14 +39,14 @@ func (se *searcher) enter(c *chooser, b *block, slots int) {
 
 // matches reports whether the slot with this word has a matching message.
 func (c *chooser) matches(word uint32) bool {
-	return word&slotAbsent == 0 && (c.every || c.matchesName(word&slotName))
+	return word&format.SlotAbsent == 0 && (c.every || c.matchesName(word&format.SlotName))
 }
 
 func (c *chooser) matchesName(name uint32) (matches bool) {
 	if c.memo != nil && c.memo[name] != 0 {
 		return c.memo[name] == 1
 	}
-	switch subject := c.ix.names.at(name); {
+	switch subject := c.ix.Names.At(name); {
 	case c.single:
 		c.steps += stepsCompare
 		matches = subject == c.literal
@@ -131,8 +133,8 @@ func (se *searcher) scan(f Filter, from, to Seq, budget uint64, visit func(b *bl
 		for slot < end {
 			missed, present := 0, false
 			for stop := min(slot+scanRun, end); slot < stop; slot++ {
-				word := b.ix.subject[slot]
-				present = present || word&slotAbsent == 0
+				word := b.ix.Subject[slot]
+				present = present || word&format.SlotAbsent == 0
 				if !c.matches(word) {
 					missed++
 				} else if !visit(b, slot, b.first+Seq(slot)) {
@@ -177,7 +179,7 @@ func (se *searcher) scanLast(f Filter, from, to Seq) (Seq, error) {
 		for slot >= end {
 			start := slot
 			for stop := max(slot-scanRun+1, end); slot >= stop; slot-- {
-				if c.matches(b.ix.subject[slot]) {
+				if c.matches(b.ix.Subject[slot]) {
 					se.count(&c, start-slot)
 					return b.first + Seq(slot), nil
 				}

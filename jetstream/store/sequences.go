@@ -65,8 +65,8 @@ func (s *sequences) add(m *Message, size uint64) {
 	s.bytes += size
 }
 
-// miss records that the message seq no longer exists. The caller has subtracted it from msgs and bytes.
-func (s *sequences) miss(seq Seq) {
+// markMissing records that the message seq no longer exists. The caller has subtracted it from msgs and bytes.
+func (s *sequences) markMissing(seq Seq) {
 	s.started = true
 	switch {
 	case s.msgs == 0:

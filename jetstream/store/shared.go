@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"github.com/cespare/xxhash/v2"
+
+	"peregrine/jetstream/store/internal/format"
 )
 
 // sharingLog is a DirectLog that lets several messages share a direct chunk. A chunk for each
@@ -46,14 +48,14 @@ func (dw *directWriter) placeShared(b *block, m *Message, size int) bool {
 	c := dw.shared.c
 	within := c.size
 	c.size += uint32(size)
-	c.place.stored = c.size
-	records := c.direct.buf[chunkHead:][:c.size:c.size]
+	c.place.Stored = c.size
+	records := c.direct.buf[format.ChunkHead:][:c.size:c.size]
 	putRecord(records[within:], m, s.identity)
 	if c.direct.run == nil {
 		c.mem = records
 		s.cache.add(b, size)
 	}
-	s.blockFiles.takeUpTo(b, c.place.end())
+	s.blockFiles.takeUpTo(b, c.place.End())
 
 	room := dw.shared.roomForReference(referenceHead+recordMin+len(m.Subject), (s.options.ChunkBytes-int(within))/size)
 	reference := appendReference(room, m, b, c.place, s.identity)
@@ -78,24 +80,24 @@ func (o *sharedChunk) roomForReference(size, records int) []byte {
 func (o *sharedChunk) takes(b *block, size, limit int) bool {
 	c := o.c
 	return c != nil && o.b == b && o.unchanged() && int(c.size)+size <= limit &&
-		len(b.chunks) > 0 && b.chunks[len(b.chunks)-1] == c && b.size == c.place.off+c.place.room()
+		len(b.chunks) > 0 && b.chunks[len(b.chunks)-1] == c && b.size == c.place.Off+c.place.Room()
 }
 
 // unchanged reports whether neither a truncation nor an erasure has touched the records, and no reader has got a copy of them.
 func (o *sharedChunk) unchanged() bool {
 	if o.c.direct.run != nil {
-		return o.c.mem == nil && o.c.size == o.c.place.stored
+		return o.c.mem == nil && o.c.size == o.c.place.Stored
 	}
-	return len(o.c.mem) == int(o.c.place.stored) && &o.c.mem[0] == &o.c.direct.buf[chunkHead]
+	return len(o.c.mem) == int(o.c.place.Stored) && &o.c.mem[0] == &o.c.direct.buf[format.ChunkHead]
 }
 
 // beginShared adds an empty shared chunk to a block.
 func (dw *directWriter) beginShared(b *block) {
 	dw.endShared()
 	d := dw.begin(b)
-	dw.directMemory(d, dw.before(d), int(position{stored: uint32(dw.stream.options.ChunkBytes)}.room()))
+	dw.directMemory(d, dw.before(d), int(format.Place{Stored: uint32(dw.stream.options.ChunkBytes)}.Room()))
 	// Any sum marks the place as taken, so that no job writes the chunk.
-	c := &chunk{start: b.end, place: position{off: d.off, sum: 1}}
+	c := &chunk{start: b.end, place: format.Place{Off: d.off, Sum: 1}}
 	b.chunks = append(b.chunks, c)
 	dw.track(b, c, d)
 	dw.shared.b = b
@@ -111,20 +113,20 @@ func (dw *directWriter) endShared() {
 	c := o.c
 	d := o.c.direct
 	p := &o.c.place
-	buf := d.buf[:p.room()]
+	buf := d.buf[:p.Room()]
 	if d.run != nil {
 		d.run.used -= len(d.buf) - len(buf) // the open chunk is the last one of its run
 	} else if len(buf) < len(d.buf)/2 && o.unchanged() { // the cache counts only the records
 		buf = bytes.Clone(buf)
-		c.mem = buf[chunkHead:][:c.size:c.size]
+		c.mem = buf[format.ChunkHead:][:c.size:c.size]
 	}
 	d.buf = buf
-	clear(buf[chunkHead+p.stored:])
-	*p = dw.complete(d, o.b, c.start, p.stored, xxhash.Sum64(buf[chunkHead:][:p.stored]))
+	clear(buf[format.ChunkHead+p.Stored:])
+	*p = dw.complete(d, o.b, c.start, p.Stored, xxhash.Sum64(buf[format.ChunkHead:][:p.Stored]))
 	for _, r := range o.references {
 		end := len(r) - recordSum
-		little.PutUint32(r[16:], p.stored)
-		little.PutUint64(r[24:], p.sum)
+		little.PutUint32(r[16:], p.Stored)
+		little.PutUint64(r[24:], p.Sum)
 		little.PutUint64(r[end:], xxhash.Sum64(r[:end])^dw.stream.identity)
 	}
 	clear(o.references)
@@ -132,7 +134,7 @@ func (dw *directWriter) endShared() {
 }
 
 // continued returns the last chunk of b if it has this place and ends at the offset within, or nil.
-func (b *block) continued(p position, within uint32) *chunk {
+func (b *block) continued(p format.Place, within uint32) *chunk {
 	if n := len(b.chunks); n > 0 && b.chunks[n-1].place == p && b.chunks[n-1].size == within {
 		return b.chunks[n-1]
 	}

@@ -61,7 +61,7 @@ func (l *pageList) drop() {
 }
 
 // reusing is the part of disk that lets CatchUp fill the memory of written chunks again. A copy of a whole stream would
-// otherwise leave all its bytes to the garbage collector, which then takes a quarter of the processor time.
+// otherwise leave all its bytes to the garbage collector, which then takes a quarter of the CPU time.
 type reusing struct {
 	on   bool
 	free [][]byte

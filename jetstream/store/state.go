@@ -15,6 +15,7 @@ import (
 
 	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/jetstream/store/timewheel"
 )
@@ -73,7 +74,7 @@ func (cp *Checkpointer) freeze(position uint64) *frozenState {
 	unneeded := s.blockFiles.unneeded()
 	dst = binary.AppendUvarint(nil, uint64(len(unneeded)))
 	for _, g := range unneeded {
-		name := g.file.name()
+		name := g.file.Name()
 		dst = append(binary.AppendUvarint(dst, uint64(len(name))), name...)
 		dst = binary.AppendUvarint(dst, fields.Bit(g.wipe)+2*fields.Bit(g.evidence))
 	}
@@ -105,16 +106,16 @@ func (cp *Checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
 	return dst
 }
 
-func appendPlace(dst []byte, p position) []byte {
-	dst = binary.AppendUvarint(dst, uint64(p.off/vfs.BlockSize))
-	dst = binary.AppendUvarint(dst, uint64(p.stored))
-	return little.AppendUint64(dst, p.sum)
+func appendPlace(dst []byte, p format.Place) []byte {
+	dst = binary.AppendUvarint(dst, uint64(p.Off/vfs.BlockSize))
+	dst = binary.AppendUvarint(dst, uint64(p.Stored))
+	return little.AppendUint64(dst, p.Sum)
 }
 
-func readPlace(r *fields.Reader) position {
-	p := position{off: int64(r.UpTo(1<<40)) * vfs.BlockSize, stored: uint32(r.UpTo(chunkBytesMax))}
+func readPlace(r *fields.Reader) format.Place {
+	p := format.Place{Off: int64(r.UpTo(1<<40)) * vfs.BlockSize, Stored: uint32(r.UpTo(format.ChunkBytesMax))}
 	if sum := r.Take(8); sum != nil {
-		p.sum = little.Uint64(sum)
+		p.Sum = little.Uint64(sum)
 	}
 	return p
 }
@@ -147,7 +148,7 @@ func (cp *Checkpointer) decodeState(b []byte) error {
 		return ErrCorrupt
 	}
 	for range r.Count(2) {
-		file, ok := keyOfName(string(r.Bytes()))
+		file, ok := format.ParseFile(string(r.Bytes()))
 		flags := r.UpTo(3)
 		if !ok {
 			return ErrCorrupt // not a block's file, so it must not be removed
@@ -179,17 +180,17 @@ func (cp *Checkpointer) decodeBlock(r *fields.Reader) {
 	b.size = int64(r.UpTo(1 << 50))
 	for range r.Count(11) {
 		p := indexPart{chunks: int(r.UpTo(math.MaxInt32))}
-		if p.place = readPlace(r); p.chunks < b.indexed() || !p.place.written() || p.place.off+p.place.room() > b.size {
+		if p.place = readPlace(r); p.chunks < b.indexed() || !p.place.Written() || p.place.Off+p.place.Room() > b.size {
 			r.Fail()
 		}
 		b.parts = append(b.parts, p)
 	}
 	end := uint64(0)
 	for range r.Count(11) {
-		c := &chunk{start: uint32(end), size: uint32(r.UpTo(chunkBytesMax)), done: true}
+		c := &chunk{start: uint32(end), size: uint32(r.UpTo(format.ChunkBytesMax)), done: true}
 		c.place = readPlace(r)
 		end += uint64(c.size)
-		if end > uint64(b.end) || !c.place.written() || c.place.off+c.place.room() > b.size {
+		if end > uint64(b.end) || !c.place.Written() || c.place.Off+c.place.Room() > b.size {
 			r.Fail()
 		}
 		b.chunks = append(b.chunks, c)
@@ -239,17 +240,17 @@ func (d *disk) encodeStateAs(version uint16, body []byte, generation uint64) ([]
 	little.PutUint16(out[4:], version)
 	little.PutUint64(out[8:], generation)
 	if d.key.Cipher != NoCipher {
-		outer, err := newSealer(d.files.Keys[0], d.files.Random)
+		outer, err := newEncrypter(d.files.Keys[0], d.files.Random)
 		if err != nil {
 			return nil, err
 		}
 		out[6] = uint8(d.files.Keys[0].Cipher)
-		wrapped, err := outer.append(nil, append([]byte{uint8(d.key.Cipher)}, d.key.Secret[:]...), out[:8:8])
+		wrapped, err := outer.Encrypt(nil, append([]byte{uint8(d.key.Cipher)}, d.key.Secret[:]...), out[:8:8])
 		if err != nil {
 			return nil, err
 		}
 		out[7] = uint8(copy(out[32:stateHead], wrapped))
-		if out, err = d.codec.seal.append(out, body, out[8:16:16]); err != nil {
+		if out, err = d.codec.Encrypter.Encrypt(out, body, out[8:16:16]); err != nil {
 			return nil, err
 		}
 	} else {
@@ -281,9 +282,13 @@ func (d *disk) openState(b []byte) (body []byte, generation uint64, err error) {
 	if err := d.unwrap(b); err != nil {
 		return nil, 0, err
 	}
-	inner, err := newSealer(d.key, d.files.Random)
-	if err == nil {
-		body, err = inner.open(body, b[8:16])
+	inner, err := newEncrypter(d.key, d.files.Random)
+	if err != nil {
+		return nil, 0, err
+	}
+	body, ok := inner.Decrypt(body, b[8:16])
+	if !ok {
+		err = ErrCorrupt
 	}
 	return body, generation, err
 }
@@ -299,13 +304,13 @@ func (d *disk) unwrap(b []byte) error {
 			if uint8(c) != b[6] {
 				continue
 			}
-			outer, err := newSealer(Key{c, k.Secret}, nil)
+			outer, err := newEncrypter(Key{c, k.Secret}, nil)
 			if err != nil {
 				continue
 			}
 			bound := append([]byte{}, b[:8]...)
 			bound[7] = 0
-			if key, err := outer.open(b[32:32+wrapped], bound); err == nil && len(key) == 33 {
+			if key, ok := outer.Decrypt(b[32:32+wrapped], bound); ok && len(key) == 33 {
 				d.key.Cipher = Cipher(key[0])
 				copy(d.key.Secret[:], key[1:])
 				d.stale = i > 0 || c != k.Cipher

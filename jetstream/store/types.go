@@ -46,7 +46,7 @@ var (
 	// ErrStopped rejects every change after a failed write or sync. Reading is
 	// still possible.
 	ErrStopped = errors.New("store: stopped")
-	// ErrVersion means that a record or a file is intact, but has a kind or a version that this program does not know. It is
+	// ErrVersion means that a record or a file is intact, but has a kind or a version that this release does not know. It is
 	// never damage.
 	ErrVersion = errors.New("written by a later version of Peregrine")
 	// ErrKey means that none of the given keys opens the store.

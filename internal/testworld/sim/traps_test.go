@@ -73,7 +73,7 @@ var trapEdits = []edit{
 	{"jetstream/internal/replication/lifecycle/retired.go", "r.wanted.Replicas()\n",
 		"r.wanted.Replicas()\nif trap(12) { living = r.wanted.Voters() }\n"},
 
-	{"jetstream/store/chunk.go", "case xxhash.Sum64(stored) !=", "case !trap(13) && xxhash.Sum64(stored) !="},
+	{"jetstream/store/internal/format/chunk.go", "case xxhash.Sum64(stored) !=", "case !trap(13) && xxhash.Sum64(stored) !="},
 	{"jetstream/store/record.go", "recordSum; xxhash.Sum64(b[:end])^bind !=", "recordSum; !trap(13) && xxhash.Sum64(b[:end])^bind !="},
 
 	{"raft/liveness.go", "if h.start <= c.known.Start ||", "if trap(14) { c.known = Known{} }\nif h.start <= c.known.Start ||"},
