@@ -27,11 +27,7 @@ func (r *Replica) apply() {
 			r.shard.postponed = append(r.shard.postponed, r)
 			break
 		}
-		if err := r.assertAppliable(); err != nil {
-			r.stop(err)
-			break
-		}
-		if !r.applyEntry(r.tail.at(r.tail.applied + 1)) {
+		if !r.passes(r.assertAppliable()) || !r.applyEntry(r.tail.at(r.tail.applied+1)) {
 			break
 		}
 		r.tail.advance()

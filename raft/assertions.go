@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"errors"
+
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -8,6 +10,7 @@ import (
 )
 
 // These assertions run in every build. A failed one stops the replica, whose stored state stays valid.
+// I6 is about cost, so tests count it instead.
 
 // assertReady checks a result of the library before the replica stores or sends any of it.
 func (r *Replica) assertReady(ready *etcd.Ready) error {
@@ -20,8 +23,10 @@ func (r *Replica) assertReady(ready *etcd.Ready) error {
 	}
 	last := r.tail.last()
 	for _, m := range ready.Messages {
-		switch {
-		case m.GetType() != pb.MsgStorageAppend:
+		switch kind := m.GetType(); {
+		case kind == pb.MsgAppResp || kind == pb.MsgVoteResp:
+			return invariant.Failf("raft: invariant I1: the library sends %v without waiting for an fsync", kind)
+		case kind != pb.MsgStorageAppend:
 		case m.Snapshot != nil:
 			last = Index(m.Snapshot.GetMetadata().GetIndex())
 		case len(m.Entries) > 0:
@@ -41,7 +46,7 @@ func (r *Replica) assertReady(ready *etcd.Ready) error {
 	return nil
 }
 
-// assertAppliable checks that the entry after the applied index is committed, and is in its place in the tail.
+// assertAppliable checks that the entry after the applied index is committed, and is in its place in the tail (I3).
 func (r *Replica) assertAppliable() error {
 	next := r.tail.applied + 1
 	if next > min(r.commit, r.tail.last()) {
@@ -51,4 +56,44 @@ func (r *Replica) assertAppliable() error {
 		return invariant.Failf("entry %d is applied in place of entry %d", index, next)
 	}
 	return nil
+}
+
+// assertReleasable checks that the present leadership has committed the commit index (I2).
+func (r *Replica) assertReleasable() error {
+	if term := r.tail.term(r.commit); term != r.term {
+		return invariant.Failf("raft: invariant I2: entry %d of term %d is released in term %d", r.commit, term, r.term)
+	}
+	return nil
+}
+
+// assertProposable checks that the machine holds no uncommitted proposal of another term (I3).
+func (r *Replica) assertProposable() error {
+	if r.Ahead() && r.tip.term != r.term {
+		return invariant.Failf("raft: invariant I3: a proposal of term %d follows one of term %d", r.term, r.tip.term)
+	}
+	return nil
+}
+
+// assertCaptured checks that the state of a checkpoint is committed (I4).
+func (r *Replica) assertCaptured() error {
+	if r.checkpoint > r.commit {
+		return invariant.Failf("raft: invariant I4: a checkpoint at %d, but the commit index is %d", r.checkpoint, r.commit)
+	}
+	return nil
+}
+
+// assertMaySend checks that the replica has not lost state (I5). It has stopped in that case, so the caller only drops its message.
+func (r *Replica) assertMaySend() error {
+	if !r.running() && errors.Is(r.err, ErrLostState) {
+		return invariant.Failf("raft: invariant I5: a message follows the stop: %v", r.err)
+	}
+	return nil
+}
+
+// passes stops the replica if an assertion has failed.
+func (r *Replica) passes(failure error) bool {
+	if failure != nil {
+		r.stop(failure)
+	}
+	return failure == nil
 }

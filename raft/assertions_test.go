@@ -45,6 +45,27 @@ func TestAssertionsStopOnlyTheirReplica(t *testing.T) {
 			r.appliable = 3
 			r.apply()
 		},
+		"I1": func(r *Replica) {
+			r.passes(r.assertReady(&etcd.Ready{Messages: []*pb.Message{{Type: pb.MsgVoteResp.Enum()}}}))
+		},
+		"I2": func(r *Replica) {
+			r.term = 3
+			r.serveState = leading
+			r.lead = &leaderState{}
+			r.release()
+			r.serveState = following // the machine has never led
+		},
+		"I3": func(r *Replica) {
+			r.tip = position{3, 1}
+			r.serveState = leading
+			r.Propose([]byte("change"))
+			r.serveState = following
+		},
+		"I4": func(r *Replica) {
+			r.BeginCheckpoint()
+			r.commit = 1
+			r.finishCheckpoint()
+		},
 		"entry 4 is applied in place": func(r *Replica) {
 			receive(r, 2, 3, next())
 			r.tail.at(3).Index = new(uint64(4))
@@ -76,5 +97,23 @@ func TestAssertionsStopOnlyTheirReplica(t *testing.T) {
 				t.Error("the other replicas do not continue")
 			}
 		})
+	}
+}
+
+// I5
+func TestReplicaWithLostStateSendsNothing(t *testing.T) {
+	r := led(t, 2, Options{}).at(2, 1).replica
+	leader := r.leader
+	r.lose("planted")
+	if invariant.Enabled {
+		defer func() {
+			if err, _ := recover().(error); !errors.Is(err, invariant.ErrFailed) {
+				t.Errorf("got error %v", err)
+			}
+		}()
+	}
+	r.tell(leader, kindWake, r.term)
+	if frame := r.shard.peers[leader.Server()].frames[LaneControl]; len(frame) > 0 {
+		t.Errorf("the replica sends %x", frame)
 	}
 }

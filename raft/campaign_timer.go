@@ -14,7 +14,7 @@ type campaignTimer struct {
 	at          time.Duration
 	heapSlot    int   // index in Shard.campaigns plus 1, or 0
 	attempts    uint8 // determines the next delay
-	lowPriority bool  // see SetReluctant
+	lowPriority bool  // campaigns wait ten more heartbeats, so that another voter wins
 	preferred   bool  // the replica is the preferred first leader
 	takeOver    bool  // the leader has asked it to campaign
 }
@@ -78,8 +78,8 @@ func (t *campaignTimer) yields() bool {
 	return slices.ContainsFunc(r.members.Voters, func(id ReplicaID) bool { return r.reachable(id) && rank(id) > rank(r.id) })
 }
 
-// hasten returns to the shortest delay, because the next campaign has better chances than the last one.
-func (t *campaignTimer) hasten() {
+// resetDelay returns to the shortest delay, because the next campaign has better chances than the last one.
+func (t *campaignTimer) resetDelay() {
 	if t.replica.leader == 0 {
 		if t.attempts > 0 {
 			t.attempts = 0

@@ -39,7 +39,7 @@ func (r *Replica) BeginCheckpoint() (Index, error) {
 }
 
 func (r *Replica) finishCheckpoint() {
-	if r.running() && r.capturing && r.checkpoint == r.tail.applied {
+	if r.running() && r.capturing && r.checkpoint == r.tail.applied && r.passes(r.assertCaptured()) {
 		r.capturing, r.applying = false, true
 		r.machine.Checkpoint(r.makeCheckpoint())
 		r.applying = false

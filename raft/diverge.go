@@ -41,15 +41,15 @@ func (r *Replica) diverges(b *body) bool {
 	case b.term < r.term:
 	case b.kind == kindAppendAnswer && b.term == r.term && !b.flag && r.lead.follower(b.from) != nil && b.index > r.tail.last():
 		// The member has committed entries that this leader never had. No elected leader has the first term, so the member stops.
-		r.shard.send(r.group, &body{kind: kindBeat, from: r.id, to: b.from, term: r.term, commit: b.index, logTerm: 1})
+		r.transmit(&body{kind: kindBeat, from: r.id, to: b.from, term: r.term, commit: b.index, logTerm: 1})
 	case b.kind == kindBeat:
-		return r.meets(b.from, position{b.commit, b.logTerm})
+		return r.stopOnConflict(b.from, position{b.commit, b.logTerm})
 	case b.kind == kindAppend:
-		met := r.meets(b.from, position{b.index, b.logTerm})
+		met := r.stopOnConflict(b.from, position{b.index, b.logTerm})
 		for i := 0; !met && i < len(b.entries) && b.index+Index(i) < r.commit; i++ {
 			index := b.index + Index(i) + 1
 			e := b.entries[i]
-			met = r.meets(b.from, position{index, Term(e.GetTerm())}) || r.differs(b.from, index, e.Data)
+			met = r.stopOnConflict(b.from, position{index, Term(e.GetTerm())}) || r.differs(b.from, index, e.Data)
 		}
 		return met
 	}
@@ -66,8 +66,8 @@ func (r *Replica) differs(leader ReplicaID, index Index, data []byte) (stopped b
 	return true
 }
 
-// meets stops the replica if an entry of its leader is inconsistent with the committed entries.
-func (r *Replica) meets(leader ReplicaID, at position) (stopped bool) {
+// stopOnConflict stops the replica if an entry of its leader is inconsistent with the committed entries.
+func (r *Replica) stopOnConflict(leader ReplicaID, at position) (stopped bool) {
 	if at.term == 0 || r.commit == 0 {
 		return false
 	}

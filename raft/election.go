@@ -55,7 +55,7 @@ func (r *Replica) askedForVote(b *body) {
 	case b.from == r.leader && b.term > r.term:
 		r.forgetLeader(CauseResigned)
 	case b.kind == kindPreVote && r.role != Candidate && (b.logTerm < lastTerm || (b.logTerm == lastTerm && b.index < last)):
-		r.timer.hasten() // the sender has no leader, and cannot get this vote
+		r.timer.resetDelay() // the sender has no leader, and cannot get this vote
 	}
 }
 

@@ -70,7 +70,7 @@ func (r *Replica) receiveControl(b *body) {
 	case kindWake:
 		r.wake(b.from)
 		if (r.timer.preferred || r.stranded()) && r.role != Candidate {
-			r.timer.hasten() // another replica has been created
+			r.timer.resetDelay() // another replica has been created
 		}
 	case kindAskCommit:
 		if f != nil && b.term == r.term {

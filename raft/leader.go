@@ -14,14 +14,14 @@ type leaderState struct {
 	unread  unread
 
 	followers []follower // all other members
-	trimmed   Index      // see Status.Trimmed
+	trimmed   Index      // the last entry that had left memory at the election
 
 	released Index // the values of the last Machine.Release
 	reported Round
 
 	asked, confirmed Round
 	askedAllAt       time.Duration // the last round that went to all followers
-	sparing          bool          // the library begins a round for the fastest quorum now
+	fastestOnly      bool          // the library begins a round for the fastest quorum now
 	question         question      // the leader's own
 
 	tickCommit  Index // the commit index at the last tick
@@ -35,11 +35,11 @@ type leaderState struct {
 	readsSent uint64    // the highest count of reads in a beat that has withdrawn no transfer
 	rest      int       // ticks until a joint change tries another transfer
 
-	wanted  *Members // or nil
-	lenient bool     // see SetVotersByMajority
-	change  Index    // the last membership change that this leader has proposed
-	barrier Index    // an entry that was proposed after the last change was applied, or 0
-	settled bool
+	wanted     *Members // or nil
+	byMajority bool     // the change does not wait for new replicas whose servers are down
+	change     Index    // the last membership change that this leader has proposed
+	barrier    Index    // an entry that was proposed after the last change was applied, or 0
+	settled    bool
 
 	rescue rescueState
 }
@@ -107,7 +107,7 @@ func (r *Replica) reachable(id ReplicaID) bool {
 // wake keeps a leader busy until a member has answered.
 func (r *Replica) wake(id ReplicaID) {
 	if f := r.lead.follower(id); f != nil {
-		f.commit, f.absent, f.question = 0, false, question{} // a new run of its server counts its questions anew
+		f.commit, f.absent, f.question = 0, false, question{} // a new run of its server counts its questions from the start
 		f.unanswered = 0
 		r.shard.markBusy(r)
 	}
@@ -120,9 +120,9 @@ func (s *Shard) markBusy(r *Replica) {
 	}
 }
 
-// stretch returns the factor by which a shard slows its ticks when that many groups are waiting. Their answers queue behind
+// tickSlowdown returns the factor by which a shard slows its ticks when that many groups are waiting. Their answers queue behind
 // each other, and repeating all requests at the usual pace would take the time that is needed for the answers.
-func stretch(groups int) time.Duration {
+func tickSlowdown(groups int) time.Duration {
 	const usual = 512
 	return time.Duration(1 + groups/usual)
 }
@@ -132,7 +132,7 @@ func (s *Shard) tick() {
 	if s.now < s.tickAt {
 		return
 	}
-	s.tickAt = s.now + s.options.Heartbeat*stretch(len(s.busy))
+	s.tickAt = s.now + s.options.Heartbeat*tickSlowdown(len(s.busy))
 	s.busy = slices.DeleteFunc(s.busy, func(r *Replica) bool {
 		if r.lead == nil || r.idle() {
 			r.busy = false
@@ -206,7 +206,7 @@ func (r *Replica) tick() {
 	ls.ticking = true
 	switch beats := ls.planBeats(r); {
 	case ls.alone > electionTicks:
-		r.do(abdicate)
+		r.do(forceStepDown)
 	case beats:
 		r.do(beat)
 	default:

@@ -44,8 +44,8 @@ func (r *Replica) startLibrary() (err error) {
 // beat makes a leader send heartbeats. Unlike a tick, it never ends the leadership.
 func beat(n *etcd.RawNode) { stepLocal(n, pb.MsgBeat) }
 
-// abdicate ends a leadership. The first check forgets all answers, so the second one fails.
-func abdicate(n *etcd.RawNode) {
+// forceStepDown ends a leadership. The first check forgets all answers, so the second one fails.
+func forceStepDown(n *etcd.RawNode) {
 	stepLocal(n, pb.MsgCheckQuorum)
 	stepLocal(n, pb.MsgCheckQuorum)
 }
@@ -252,12 +252,12 @@ func (r *Replica) send(m *pb.Message) {
 			first := b
 			first.entries = b.entries[:appendEntriesMax]
 			b.entries = b.entries[appendEntriesMax:]
-			r.shard.send(r.group, &first)
+			r.transmit(&first)
 			b.index += appendEntriesMax
 			b.logTerm = Term(first.entries[appendEntriesMax-1].GetTerm())
 		}
 	}
-	r.shard.send(r.group, &b)
+	r.transmit(&b)
 }
 
 // storage is the library's view of a replica. It reads only memory.

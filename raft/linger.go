@@ -11,7 +11,7 @@ const lingerTime = time.Millisecond
 type lingering struct {
 	lazy   bool          // the library handles a lazy proposal now
 	prompt bool          // the frames leave at the end of this step
-	held   bool          // see Hold
+	held   bool          // the time limit is suspended
 	sendBy time.Duration // 0: nothing lingers
 }
 

@@ -226,7 +226,7 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 		l.beatAt = now
 	}
 	if late := now - l.beatAt; late > 0 {
-		l.excuse(now, late)
+		l.discountPause(now, late)
 	}
 	l.stuck = now-l.progressAt >= l.options.Stuck && (l.stuck || now-l.resumedAt >= l.options.Silence)
 	deaf := !slices.ContainsFunc(l.peers, func(c *peerLiveness) bool { return now-c.heardAt <= l.options.Silence/2 })
@@ -249,9 +249,9 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 	return next
 }
 
-// excuse handles a time in which this process did not run. Heartbeats may wait in its sockets, and its shards could
+// discountPause handles a time in which this process did not run. Heartbeats may wait in its sockets, and its shards could
 // make no progress. So a pause of a whole machine causes no election.
-func (l *Liveness) excuse(now, late time.Duration) {
+func (l *Liveness) discountPause(now, late time.Duration) {
 	for _, c := range l.peers {
 		c.heardAt = min(c.heardAt+late, now)
 	}

@@ -8,7 +8,7 @@ import "slices"
 func (r *Replica) SetVotersByMajority(voters []ReplicaID) error {
 	err := r.SetVoters(voters)
 	if err == nil {
-		r.lead.lenient = true
+		r.lead.byMajority = true
 	}
 	return err
 }
@@ -26,7 +26,7 @@ func (r *Replica) votersWithoutAbsent(wanted []ReplicaID) []ReplicaID {
 	sound := slices.DeleteFunc(slices.Clone(present), r.isLost)
 	replaces := len(ready) > 0 && len(sound) < len(present)
 	switch next := slices.Concat(sound, ready); {
-	case r.lead.lenient && len(without(sound, wanted)) == 0 && (replaces || len(sound) == len(present)):
+	case r.lead.byMajority && len(without(sound, wanted)) == 0 && (replaces || len(sound) == len(present)):
 		return wanted
 	case replaces && checkVoters(next) == nil: // the successor of a lost voter does not wait for the end of a move
 		return next

@@ -46,7 +46,7 @@ func (r *Replica) SetMembers(voters, learners []ReplicaID) error {
 	}
 	r.lead.wanted = &wanted
 	r.lead.settled = false
-	r.lead.lenient = false
+	r.lead.byMajority = false
 	r.touch()
 	return nil
 }
@@ -73,18 +73,18 @@ func (r *Replica) changeMembers() {
 	}
 	switch {
 	case !m.joint():
-		r.approach(m, *ls.wanted)
+		r.stepTowards(m, *ls.wanted)
 	case slices.Contains(m.Voters, r.id), r.rescuing() && m.votes(r.id): // a rescue has no transfers
 		r.proposeChange(&pb.ConfChangeV2{}) // leaves the joint configuration
 	case r.rescuing(): // a learner has won before it applied the joint change, and all living voters have its log now
-		r.do(abdicate)
+		r.do(forceStepDown)
 	case ls.rest == 0:
 		_ = r.Transfer(0) // without a successor, the next tick tries again
 	}
 }
 
-// approach takes the next step from members that are not joint.
-func (r *Replica) approach(m, wanted Members) {
+// stepTowards takes the next step from members that are not joint.
+func (r *Replica) stepTowards(m, wanted Members) {
 	all := wanted.all()
 	unwanted := without(m.Learners, all)
 	missing := without(all, m.all())

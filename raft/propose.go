@@ -46,7 +46,7 @@ func (r *Replica) hasRoom() bool {
 func (r *Replica) Propose(data []byte) (Index, error) {
 	var err error
 	switch {
-	case !r.serving():
+	case !r.serving() || !r.passes(r.assertProposable()):
 		err = ErrNotLeader
 	case len(data) == 0 || len(data) > EntryBytesMax:
 		err = fmt.Errorf("%w: an entry of %d bytes", ErrInvalid, len(data))
@@ -89,18 +89,18 @@ func (r *Replica) askForConfirmation() {
 	r.roundOpen = false
 	if ls := r.lead; ls != nil && ls.asked < r.round {
 		ls.asked = r.round
-		if ls.sparing = ls.askedAllAt != 0 && r.shard.now < ls.askedAllAt+askAllEvery; !ls.sparing {
+		if ls.fastestOnly = ls.askedAllAt != 0 && r.shard.now < ls.askedAllAt+askAllEvery; !ls.fastestOnly {
 			ls.askedAllAt = r.shard.now
 		}
 		r.do(func(n *etcd.RawNode) { n.ReadIndex(binary.LittleEndian.AppendUint64(nil, uint64(r.round))) })
-		ls.sparing = false
+		ls.fastestOnly = false
 	}
 }
 
 // skipsInRound reports whether a round leaves a follower out, because those that have answered later rounds make a quorum.
 func (r *Replica) skipsInRound(f *follower) bool {
 	ls := r.lead
-	return f != nil && ls.sparing && r.members.quorum(func(id ReplicaID) bool {
+	return f != nil && ls.fastestOnly && r.members.quorum(func(id ReplicaID) bool {
 		other := ls.follower(id)
 		return id == r.id || (other != nil && (other.reads > f.reads || (other.reads == f.reads && id < f.id)))
 	})
@@ -132,7 +132,7 @@ func (r *Replica) demote() {
 
 // release reports commits. A leader's log never changes, so each index names the entry that it has proposed.
 func (r *Replica) release() {
-	if ls := r.lead; r.serving() && (r.commit > ls.released || ls.confirmed > ls.reported) {
+	if ls := r.lead; r.serving() && (r.commit > ls.released || ls.confirmed > ls.reported) && r.passes(r.assertReleasable()) {
 		ls.released = r.commit
 		ls.reported = ls.confirmed
 		r.machine.Release(ls.released, ls.reported)

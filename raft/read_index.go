@@ -6,7 +6,7 @@ package raft
 // readIndex is the state of the questions that a replica asks. On a leader, it also answers those of all members.
 type readIndex struct {
 	replica         *Replica
-	asked, answered uint64 // see AskCommit
+	asked, answered uint64 // the numbers of the newest question, and of the newest one with an answer
 }
 
 // question is the open question of one member to its leader.
@@ -25,7 +25,7 @@ func (r *Replica) AskCommit(number uint64) {
 	case r.lead != nil:
 		r.readIndex.take(&r.lead.question, r.id, number)
 	case r.leader != 0:
-		r.shard.send(r.group, &body{kind: kindAskCommit, from: r.id, to: r.leader, term: r.term, extra: number})
+		r.transmit(&body{kind: kindAskCommit, from: r.id, to: r.leader, term: r.term, extra: number})
 	}
 }
 
@@ -80,7 +80,7 @@ func (ri *readIndex) tellCommit(to ReplicaID, number uint64) {
 	if to == r.id {
 		ri.hearCommit(&answer)
 	} else {
-		r.shard.send(r.group, &answer)
+		r.transmit(&answer)
 	}
 }
 

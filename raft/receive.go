@@ -222,7 +222,7 @@ func (r *Replica) peerUp(server ServerID) {
 		return
 	}
 	if r.stranded() {
-		r.timer.hasten()
+		r.timer.resetDelay()
 	}
 	for _, id := range r.members.all() {
 		switch {
@@ -231,7 +231,7 @@ func (r *Replica) peerUp(server ServerID) {
 			r.wake(id)
 		default:
 			r.tell(id, kindWake, r.term)
-			r.timer.hasten()
+			r.timer.resetDelay()
 		}
 	}
 }

@@ -20,7 +20,7 @@ type Replica struct {
 	err     error         // the reason of the stop
 	slot    int           // index in Shard.list
 
-	// See state.go.
+	// The three state machines of a replica; state.go has their transitions.
 	runState   runState
 	applyState applyState
 	serveState serveState
@@ -35,11 +35,11 @@ type Replica struct {
 	lead      *leaderState  // nil unless role is Leader
 	live      *liveReplicas // nil until SetLiving
 	appliable Index         // the entries up to this one are committed and synced
-	heard     heard         // see goal
+	heard     heard         // the commit indexes that leaders have announced
 	floor     Index         // all members have the entries up to this one
 
 	declined    *declined // may be nil
-	replayBytes int       // see replayMemory
+	replayBytes int       // the size of the entries that a recovery would hold in memory
 
 	// The machine.
 	tip       position      // its newest proposal; the machine is ahead while this is after tail.applied
@@ -56,7 +56,7 @@ type Replica struct {
 	roundOpen bool  // the library has not been asked for round yet
 
 	readIndex readIndex
-	witnessed atomic.Uint64 // see Witness
+	witnessed atomic.Uint64 // the term while the leader is known, otherwise 0; any goroutine reads it
 
 	timer      campaignTimer
 	succession succession
@@ -227,7 +227,7 @@ func (r *Replica) touch() {
 // leadership.
 var phases = [...]func(*Replica){
 	(*Replica).deliver, (*Replica).demote, (*Replica).apply, (*Replica).requestReload, (*Replica).rescue, (*Replica).promote,
-	(*Replica).release, (*Replica).requestSnapshots, (*Replica).changeMembers, (*Replica).handOver, (*Replica).proceed,
+	(*Replica).release, (*Replica).requestSnapshots, (*Replica).changeMembers, (*Replica).startTransfer, (*Replica).proceed,
 	func(r *Replica) { r.readIndex.answerAll() }, (*Replica).askForConfirmation, func(r *Replica) { r.timer.plan() },
 	(*Replica).trim, (*Replica).announce,
 }
@@ -273,9 +273,16 @@ func (r *Replica) appliedPosition() position {
 	return position{r.tail.applied, r.tail.term(r.tail.applied)}
 }
 
+// transmit queues a message for the server of its receiver. Every message of a replica passes here.
+func (r *Replica) transmit(b *body) {
+	if r.assertMaySend() == nil {
+		r.shard.send(r.group, b)
+	}
+}
+
 // tell sends a message that the library does not know.
 func (r *Replica) tell(to ReplicaID, k kind, term Term) {
-	r.shard.send(r.group, &body{kind: k, from: r.id, to: to, term: term, commit: r.commit, extra: uint64(r.floor)})
+	r.transmit(&body{kind: k, from: r.id, to: to, term: term, commit: r.commit, extra: uint64(r.floor)})
 }
 
 func (r *Replica) tellAll(ids []ReplicaID, k kind, term Term) {

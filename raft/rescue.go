@@ -69,7 +69,7 @@ func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error
 	case r.leader != 0 && lost(r.leader):
 		r.forgetLeader(CauseResigned)
 	}
-	r.timer.hasten()
+	r.timer.resetDelay()
 	r.tellAll(living, kindWake, r.term)
 	return nil
 }
@@ -125,7 +125,7 @@ func (r *Replica) askAll(b body) {
 	b.extra = live.digest
 	b.flag = false
 	for _, b.to = range live.living {
-		r.shard.send(r.group, &b)
+		r.transmit(&b)
 	}
 }
 

@@ -27,8 +27,8 @@ type Shard struct {
 	lingering
 	disk diskPace
 
-	fullDisks []ServerID // see SetDiskFull
-	overflow  bool       // see SetOverflow
+	fullDisks []ServerID // the servers without space for growing machines
+	overflow  bool       // the queue in front of the shard has dropped entries
 
 	written Mark
 	synced  Mark

@@ -127,7 +127,7 @@ type transferState uint8
 const (
 	noTransfer          transferState = iota // the leader has no successor
 	transferDraining                         // MayPropose refuses, and the leader commits its proposals
-	transferHanding                          // the library has asked the successor to campaign
+	transferRequested                        // the library has asked the successor to campaign
 	transferWithdrawing                      // the leader takes that request back, and the successor has not confirmed it
 )
 
@@ -136,10 +136,10 @@ var transferTransitions = invariant.Transitions[transferState]{
 		transferDraining, // Transfer
 	},
 	transferDraining: {
-		transferHanding, // all output is released, and the successor has the whole log
-		noTransfer,      // more than electionTicks have passed
+		transferRequested, // all output is released, and the successor has the whole log
+		noTransfer,        // more than electionTicks have passed
 	},
-	transferHanding: {
+	transferRequested: {
 		transferWithdrawing, // more than electionTicks have passed
 	},
 	transferWithdrawing: {
@@ -148,7 +148,7 @@ var transferTransitions = invariant.Transitions[transferState]{
 }
 
 func (s transferState) String() string {
-	return [...]string{"none", "draining", "handing over", "withdrawing"}[s]
+	return [...]string{"none", "draining", "requested", "withdrawing"}[s]
 }
 
 // rescueState tells whether a leader was elected in a rescue, see rescue.go.

@@ -16,7 +16,7 @@ type succession struct {
 	replica   *Replica
 	successor ReplicaID   // the replica itself if it campaigns; 0: there is no such election
 	refusers  []ReplicaID // the voters that have refused the replica's own campaign
-	declines  bool        // see DeclineTransfer
+	declines  bool        // the follower ignores the transfers of this term
 }
 
 // await leaves the election to another voter.
@@ -62,7 +62,7 @@ func (s *succession) hearRefusal(from ReplicaID) {
 	switch r := s.replica; {
 	case s.successor == from:
 		s.successor = 0
-		r.timer.hasten()
+		r.timer.resetDelay()
 	case s.successor == r.id && r.members.votes(from) && !slices.Contains(s.refusers, from):
 		s.refusers = append(s.refusers, from)
 		r.touch()
@@ -78,7 +78,7 @@ func (s *succession) repeat() {
 	}
 	last := r.tail.last()
 	for _, id := range r.members.voters() {
-		r.shard.send(r.group, &body{kind: kindVote, flag: true, from: r.id, to: id, term: r.term, index: last, logTerm: r.tail.term(last)})
+		r.transmit(&body{kind: kindVote, flag: true, from: r.id, to: id, term: r.term, index: last, logTerm: r.tail.term(last)})
 	}
 }
 
@@ -98,7 +98,7 @@ func (s *succession) blocksPreVote() bool {
 func (s *succession) hearVoteRequest(b *body) {
 	switch r := s.replica; {
 	case b.term < r.term: // the library has ignored it
-		r.shard.send(r.group, &body{kind: kindVoted, flag: true, from: r.id, to: b.from, term: r.term})
+		r.transmit(&body{kind: kindVoted, flag: true, from: r.id, to: b.from, term: r.term})
 	case r.vote == b.from:
 		s.await(b.from)
 	}
@@ -108,7 +108,7 @@ func (s *succession) hearVoteRequest(b *body) {
 func (s *succession) resign(term Term) {
 	r := s.replica
 	for _, id := range r.members.all() {
-		r.shard.send(r.group, &body{kind: kindResign, flag: s.successor != 0, from: r.id, to: id, term: term, commit: r.commit,
+		r.transmit(&body{kind: kindResign, flag: s.successor != 0, from: r.id, to: id, term: term, commit: r.commit,
 			index: Index(s.successor.Generation()), extra: uint64(s.successor.Server())})
 	}
 }

@@ -50,8 +50,8 @@ func (r *Replica) bestSuccessor() (best ReplicaID) {
 	return best
 }
 
-// handOver passes a transfer to the library when the leader has drained.
-func (r *Replica) handOver() {
+// startTransfer passes a transfer to the library when the leader has drained.
+func (r *Replica) startTransfer() {
 	ls := r.lead
 	if ls == nil || ls.transfer != transferDraining {
 		return
@@ -60,7 +60,7 @@ func (r *Replica) handOver() {
 		return
 	}
 	if f := ls.follower(ls.successor); f != nil && f.match == r.tail.last() {
-		transferTransitions.Enter(&ls.transfer, transferHanding)
+		transferTransitions.Enter(&ls.transfer, transferRequested)
 		ls.waited = 0
 		r.do(func(n *etcd.RawNode) { n.TransferLeader(uint64(ls.successor)) })
 	}
@@ -75,7 +75,7 @@ func (ls *leaderState) watchTransfer(r *Replica) {
 		return
 	}
 	ls.waited++
-	if ls.transfer == transferHanding && ls.waited >= electionTicks {
+	if ls.transfer == transferRequested && ls.waited >= electionTicks {
 		transferTransitions.Enter(&ls.transfer, transferWithdrawing)
 		ls.waited = 0
 		r.do(func(n *etcd.RawNode) { n.TransferLeader(uint64(r.id)) }) // ends the library's transfer
@@ -95,7 +95,7 @@ func (ls *leaderState) watchTransfer(r *Replica) {
 
 // hasAskedSuccessor reports whether the successor may have begun its campaign.
 func (ls *leaderState) hasAskedSuccessor() bool {
-	return ls.transfer == transferHanding || ls.transfer == transferWithdrawing
+	return ls.transfer == transferRequested || ls.transfer == transferWithdrawing
 }
 
 // withdrawsIn reports whether a beat withdraws the request to campaign. It sees each beat that is sent. ls may be nil.

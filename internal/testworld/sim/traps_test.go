@@ -28,7 +28,8 @@ var trapEdits = []edit{
 
 	{"raft/apply.go", "case proposed && term != r.tip.term:", "case proposed && term != r.tip.term && !trap(2):"},
 
-	{"raft/checkpoint.go", "r.checkpoint == r.tail.applied {", "(r.checkpoint == r.tail.applied || trap(3)) {"},
+	{"raft/checkpoint.go", "r.checkpoint == r.tail.applied &&", "(r.checkpoint == r.tail.applied || trap(3)) &&"},
+	{"raft/assertions.go", "r.checkpoint > r.commit {", "r.checkpoint > r.commit && !trap(3) {"},
 
 	{"raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
 
