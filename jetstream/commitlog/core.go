@@ -334,6 +334,9 @@ func (c *core) next() (transfer, bool) {
 		return c.syncOnly(c.live[n-2]), true // a new segment begins after the old one is on disk
 	}
 	if c.batchDue() {
+		if !c.assertBatch() {
+			return transfer{}, false
+		}
 		return c.closeBatch(), true
 	}
 	if c.syncDue && c.active().dirty {

@@ -15,7 +15,7 @@ import (
 //	WriteDirects: the files ─▶ Append ─▶ committer: the batch   only this writer waits
 //
 // The first way has two wake-ups less, so it suits a writer that has the log for itself. On both ways, a started log
-// writes and syncs the files of different owners side by side.
+// writes and syncs the files of different owners in parallel.
 
 // ownedDirect is a Direct with the owner of its file.
 type ownedDirect struct {
@@ -90,7 +90,7 @@ func (l *Log) putDirectsOf(owners [][]ownedDirect) error {
 			}
 		}
 	})
-	if err := gravest(errs); vfs.NoRoom(err) {
+	if err := worstError(errs); vfs.NoRoom(err) {
 		return err // everything is written again when there is space
 	}
 	l.each(len(owners), func(i int) {
@@ -98,7 +98,7 @@ func (l *Log) putDirectsOf(owners [][]ownedDirect) error {
 			errs[i] = errors.Join(errs[i], d.Sync())
 		}
 	})
-	return gravest(errs)
+	return worstError(errs)
 }
 
 // byOwner divides a list into those of its owners. The Directs of one owner keep their order.
@@ -113,8 +113,8 @@ func byOwner(list []ownedDirect) (owners [][]ownedDirect) {
 	return owners
 }
 
-// gravest returns one of the errors. A lack of space, after which the log tries again, must not hide another failure.
-func gravest(errs []error) (found error) {
+// worstError returns one of the errors. A lack of space, after which the log tries again, must not hide another failure.
+func worstError(errs []error) (found error) {
 	for _, err := range errs {
 		if err != nil && (found == nil || vfs.NoRoom(found)) {
 			found = err
@@ -123,10 +123,10 @@ func gravest(errs []error) (found error) {
 	return found
 }
 
-// each calls f for 0 to n-1, side by side if the log has goroutines.
+// each calls f for 0 to n-1, in parallel if the log has goroutines.
 func (l *Log) each(n int, f func(i int)) {
 	if n > 1 && l.helpers != nil {
-		sideBySide(l.helpers, n, f)
+		inParallel(l.helpers, n, f)
 		return
 	}
 	for i := range n {

@@ -58,6 +58,8 @@
 //	   in quarantine.
 //	I9 A segment gets no zeros once it is active, until it is free again.
 //
+// Every build asserts I1 to I4 and I9 (assertions.go).
+//
 // # Format, version 1
 //
 // All numbers are little-endian, sums are xxh64. format.go has each shape.

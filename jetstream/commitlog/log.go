@@ -20,13 +20,13 @@ type Log struct {
 	synced    atomic.Uint64
 	prepared  atomic.Uint64          // segments that were made ready, see Progress
 	latency   atomic.Int64           // copy of core.pace.latency
-	alone     atomic.Pointer[Writer] // see Alone; changed with mu
+	alone     atomic.Pointer[Writer] // the only writer of the batch in flight, or nil; changed with mu
 
 	mu      sync.Mutex // guards core, damages, closing, doubt
 	core    *core
 	damages []Damage
 	closing bool
-	doubt   bool // see Doubt
+	doubt   bool // data that rely on the log may not be on disk, so Close records no clean end
 
 	timing timing
 
@@ -34,7 +34,7 @@ type Log struct {
 	lock  io.Closer
 
 	async    *aio.Writer // nil: a thread waits for each write; belongs to the caller of Step
-	blocking error       // see Blocking
+	blocking error       // why each write blocks a thread; nil: small writes are asynchronous
 	commit   *park.Bell
 	preparer *park.Bell
 	stop     atomic.Bool   // set by Close
@@ -49,7 +49,7 @@ type Log struct {
 
 	// Start sets these.
 	spawn   func(w *Writer, job func()) // runs a job beside the committer; the caller holds mu
-	helpers chan struct{}               // see sideBySide; nil: no goroutines
+	helpers chan struct{}               // a semaphore for the goroutines that write Directs; nil: no goroutines
 }
 
 func newLog(c *core, f *files, lock io.Closer) *Log {
@@ -320,6 +320,9 @@ func (l *Log) Prepare() bool {
 	l.mu.Lock()
 	t, ok := l.core.nextTask()
 	l.files.hurry.Store(l.core.prepare.starved || l.core.flood > 0)
+	if l.core.stopped != nil {
+		l.wake() // the committer tells the writers of a failed assertion
+	}
 	l.mu.Unlock()
 	if !ok {
 		return false

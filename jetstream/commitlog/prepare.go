@@ -143,7 +143,8 @@ func (c *core) nextTask() (task, bool) {
 		t.kind = taskRemove
 		t.segment = c.takeFree(c.findSurplus())
 	}
-	return t, true
+	p.running = c.assertUnused(t.segment)
+	return t, p.running
 }
 
 // makeDue reports whether a segment should be prepared: the active one is half

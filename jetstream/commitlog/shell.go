@@ -52,8 +52,8 @@ func (l *Log) loop(b *park.Bell, work func() bool, wakeAt *int64) {
 // helpersMax limits the goroutines that help with the files of Directs. Each may hold a thread, and a buffer of its Direct.
 const helpersMax = 7
 
-// sideBySide calls f for 0 to n-1, on the caller's goroutine and on as many others as helpers has room for.
-func sideBySide(helpers chan struct{}, n int, f func(i int)) {
+// inParallel calls f for 0 to n-1, on the caller's goroutine and on as many others as helpers has room for.
+func inParallel(helpers chan struct{}, n int, f func(i int)) {
 	var taken atomic.Int64
 	work := func() {
 		for i := taken.Add(1); i <= int64(n); i = taken.Add(1) {
