@@ -123,13 +123,13 @@ func (c *session) moveTo(a *liveAccount) bool {
 	}
 	c.w.PublishTally(&c.Origin)
 	c.Account.Leave(false)
-	c.w.srv.connsChanged(c.Account)
+	c.w.srv.api.connsChanged(c.Account)
 	c.Account = a
 	c.Conn.SetAccount(&a.Memory)
 	if p := c.pipe(); p != nil {
 		p.account.Store(&a.Memory)
 	}
-	c.w.srv.connsChanged(a)
+	c.w.srv.api.connsChanged(a)
 	return true
 }
 

@@ -33,7 +33,7 @@ func (s *Server) AccountCounts(names []string, unused bool) []monitor.AccountSta
 	var out []monitor.AccountStat
 	for _, name := range names {
 		if a := s.accounts.find(name); a != nil && name != "" && (unused || a.Connections() > 0) {
-			out = append(out, s.accountStat(a))
+			out = append(out, s.api.accountStat(a))
 		}
 	}
 	return out
@@ -45,7 +45,7 @@ func (s *Server) AccountInfo(name string) (_ *monitor.AccountInfo, ok bool) {
 	if a == nil {
 		return nil, false
 	}
-	x, stat := delivery.ExchangeOf(a), s.accountStat(a)
+	x, stat := delivery.ExchangeOf(a), s.api.accountStat(a)
 	out := &monitor.AccountInfo{
 		Name: a.Name, Updated: time.Unix(0, a.Updated.Load()).UTC(), System: s.system(a), JetStream: s.streamsIn(a),
 		LeafNodes: stat.LeafNodes, Clients: stat.Conns, NumSubs: stat.NumSubs, NameTag: stat.Name,

@@ -43,7 +43,7 @@ func (s *Server) ClusterInfo() monitor.Cluster {
 	c := o.Cluster
 	r := s.routes.Load()
 	if c == nil {
-		return monitor.Cluster{Others: s.remote.active()}
+		return monitor.Cluster{Others: s.api.remote.active()}
 	}
 	m := monitor.Cluster{Name: o.ClusterName}
 	if r != nil {
@@ -52,7 +52,7 @@ func (s *Server) ClusterInfo() monitor.Cluster {
 			PoolSize: c.PoolSize, Import: ownRule(c.Import), Export: ownRule(c.Export),
 		}
 	}
-	m.Others = s.remote.active()
+	m.Others = s.api.remote.active()
 	if info := s.info.Load(); info != nil {
 		m.ConnectURLs, m.WSConnectURLs = info.ConnectURLs, info.webURLs
 	}

@@ -10,13 +10,13 @@ import (
 
 // These requests of operators change something on the server.
 
-func (s *Server) onReloadRequest(m *delivery.OwnedMessage) {
-	s.sys.Respond(m, func() (any, error) { return nil, s.options().Program.Reload() })
+func (s *systemAPI) onReloadRequest(m *delivery.OwnedMessage) {
+	s.sys.Respond(m, func() (any, error) { return nil, s.host.options().Program.Reload() })
 }
 
 // onKickRequest closes the connection of a client.
-func (s *Server) onKickRequest(m *delivery.OwnedMessage) {
-	s.onClientRequest(m, s.kickLeafNode, func(c *session) error {
+func (s *systemAPI) onKickRequest(m *delivery.OwnedMessage) {
+	s.onClientRequest(m, s.host.kickLeafNode, func(c *session) error {
 		c.close(Kicked)
 		return nil
 	})
@@ -25,7 +25,7 @@ func (s *Server) onKickRequest(m *delivery.OwnedMessage) {
 var errNoLameDuck = errors.New("client does not support Lame Duck Mode or is not ready to receive the notification")
 
 // onLameDuckRequest asks one client to reconnect elsewhere.
-func (s *Server) onLameDuckRequest(m *delivery.OwnedMessage) {
+func (s *systemAPI) onLameDuckRequest(m *delivery.OwnedMessage) {
 	s.onClientRequest(m, func(uint64) error { return errors.New("no such client id") }, func(c *session) error {
 		if !c.sendLameDuck() {
 			return errNoLameDuck
@@ -37,7 +37,7 @@ func (s *Server) onLameDuckRequest(m *delivery.OwnedMessage) {
 
 // onClientRequest runs f for the client that the request names, on the client's loop.
 // If there is no such client, it answers with the outcome of otherwise.
-func (s *Server) onClientRequest(m *delivery.OwnedMessage, otherwise func(id uint64) error, f func(c *session) error) {
+func (s *systemAPI) onClientRequest(m *delivery.OwnedMessage, otherwise func(id uint64) error, f func(c *session) error) {
 	var request struct {
 		CID uint64 `json:"cid"`
 	}
@@ -47,7 +47,7 @@ func (s *Server) onClientRequest(m *delivery.OwnedMessage, otherwise func(id uin
 	}
 	s.sys.Respond(m, func() (any, error) {
 		var outcome atomic.Pointer[error]
-		s.onLoops(func(w *worker) {
+		s.host.onLoops(func(w *worker) {
 			w.each(func(c *session) {
 				if c.Conn.ID() == request.CID && !c.stage.closing {
 					err := f(c)

@@ -40,6 +40,7 @@
 //
 // # Invariants
 //
+//	I1  A subscription receives at most its auto-unsubscribe maximum, whichever loops deliver to it.
 //	I2  When a session ends, its subscriptions have left the interest.
 //	I3  A verb that fails half-way changes nothing.
 //

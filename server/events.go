@@ -111,11 +111,11 @@ type accountConns struct {
 	monitor.AccountStat
 }
 
-func (s *Server) accountConns(a *liveAccount, i *system.ServerInfo) *accountConns {
+func (s *systemAPI) accountConns(a *liveAccount, i *system.ServerInfo) *accountConns {
 	return &accountConns{system.NewEvent("account_connections", time.Now()), i, s.accountStat(a)}
 }
 
-func (s *Server) accountStat(a *liveAccount) monitor.AccountStat {
+func (s *systemAPI) accountStat(a *liveAccount) monitor.AccountStat {
 	t, all, leafs := a.Totals(), a.Connections(), a.LeafNodes()
 	sent, received := monitor.DataStats{Msgs: t.OutMsgs, Bytes: t.OutBytes}, monitor.DataStats{Msgs: t.InMsgs, Bytes: t.InBytes}
 	part := func(kind account.LinkKind) (sent, received *monitor.LinkStats) {
@@ -139,8 +139,8 @@ const connsInterval = 30 * time.Second
 
 // connsChanged publishes the number of an account's connections. There is no such event
 // for the global account.
-func (s *Server) connsChanged(a *liveAccount) {
-	sys := s.systemAccount()
+func (s *systemAPI) connsChanged(a *liveAccount) {
+	sys := s.host.systemAccount()
 	if sys == nil || a.Name == account.Global {
 		return
 	}
@@ -153,7 +153,7 @@ func (s *Server) connsChanged(a *liveAccount) {
 }
 
 // repeatConns repeats the event for all accounts with connections.
-func (s *Server) repeatConns() {
+func (s *systemAPI) repeatConns() {
 	tick := time.NewTicker(connsInterval / 6)
 	defer tick.Stop()
 	for {

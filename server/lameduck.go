@@ -50,7 +50,7 @@ func (s *Server) LameDuck() {
 	for _, w := range s.workers {
 		w.Loop.Post(func() { w.each(func(c *session) { c.sendLameDuck() }) })
 	}
-	if s.pause(s.options().LameDuckGracePeriod) {
+	if pause(s.options().LameDuckGracePeriod, s.quit) {
 		s.log.Noticef("Closing existing clients")
 		s.closeGradually(s.options().LameDuckDuration - s.options().LameDuckGracePeriod)
 	}
@@ -93,14 +93,14 @@ func (c *session) sendLameDuck() bool {
 	return true
 }
 
-// pause waits for d. It returns false if Shutdown begins before.
-func (s *Server) pause(d time.Duration) bool {
+// pause waits for d. It returns false if quit is closed before.
+func pause(d time.Duration, quit <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
 		return true
-	case <-s.quit:
+	case <-quit:
 		return false
 	}
 }
@@ -129,7 +129,7 @@ func (s *Server) closeGradually(d time.Duration) {
 		}
 		wait := step/2 + time.Duration(rand.Int64N(int64(step/2)+1))
 		d -= wait
-		if !s.pause(wait) {
+		if !pause(wait, s.quit) {
 			return
 		}
 	}

@@ -141,7 +141,7 @@ func (s *Server) startFirstRemotes() error {
 		return nil
 	}
 	if sys := s.systemAccount(); sys != nil {
-		s.remote.listen(sys)
+		s.api.listenToServers(sys)
 	}
 	if err := s.startLeafNodes(); err != nil {
 		return err

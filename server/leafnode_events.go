@@ -20,8 +20,8 @@ func (s *Server) onLeafNode(x *cluster.Status, o *delivery.Origin, why cluster.R
 	if acc == nil {
 		return
 	}
-	s.connsChanged(acc)
-	info := s.leafNodeInfo(x, o)
+	s.api.connsChanged(acc)
+	info := s.api.leafNodeInfo(x, o)
 	sys := s.systemAccount()
 	if why == "" {
 		s.checkLeafLogin(acc.Name, o.Who)
@@ -52,8 +52,8 @@ func (s *Server) onLeafNode(x *cluster.Status, o *delivery.Origin, why cluster.R
 
 // tellLeafRefused publishes that a leaf node was refused: in the system account, and in that of an auth callout service.
 // Any goroutine may call it.
-func (s *Server) tellLeafRefused(c *account.Client, d *account.Denial) {
-	sys := s.systemAccount()
+func (s *systemAPI) tellLeafRefused(c *account.Client, d *account.Denial) {
+	sys := s.host.systemAccount()
 	if sys == nil {
 		return
 	}
@@ -76,7 +76,7 @@ func (s *Server) tellLeafRefused(c *account.Client, d *account.Denial) {
 }
 
 // leafNodeInfo describes a link for events.
-func (s *Server) leafNodeInfo(x *cluster.Status, o *delivery.Origin) *delivery.ClientInfo {
+func (s *systemAPI) leafNodeInfo(x *cluster.Status, o *delivery.Origin) *delivery.ClientInfo {
 	opened := x.Opened.UTC()
 	v := &delivery.ClientInfo{
 		Start: &opened, Host: x.Peer.Addr().String(), ID: x.ID, Account: x.Account, IssuerKey: o.Issuer(), NameTag: s.tokens.Tag(x.Account),

@@ -83,7 +83,7 @@ func (s *Server) prepareLogins(key nkeys.KeyPair) (err error) {
 		s.tokens = resolver.New(resolver.Config{Host: resolverHost{s}, Hub: s.hub, System: s.sys, Log: s.log, Quit: s.quit})
 	}
 	s.logins, err = login.New(login.Config{
-		Host: loginHost{s}, Accounts: s.tokens, Key: key, Alias: s.addAlias, Workers: loginWorkers, Log: s.log, Quit: s.quit,
+		Host: loginHost{s}, Accounts: s.tokens, Key: key, Alias: s.api.addAlias, Workers: loginWorkers, Log: s.log, Quit: s.quit,
 	})
 	return err
 }
@@ -111,7 +111,7 @@ func (h loginHost) Ask(q login.CalloutRequest, answer func([]byte), nobody func(
 	if q.XKey != "" {
 		m.Header = codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), operator.CalloutXKey, q.XKey))
 	}
-	return h.srv.queues.answers.Ask(acc, m, func(m *delivery.OwnedMessage) { answer(m.Payload) }, nobody)
+	return h.srv.api.queues.answers.Ask(acc, m, func(m *delivery.OwnedMessage) { answer(m.Payload) }, nobody)
 }
 
 // authenticateLeaf decides about a leaf node.
@@ -128,7 +128,7 @@ func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(
 			err = account.Denied("the leaf node has not sent the name of its user")
 		}
 		if err != nil {
-			s.tellLeafRefused(c, denialOf(err))
+			s.api.tellLeafRefused(c, denialOf(err))
 			done(id, err)
 			return
 		}

@@ -48,10 +48,10 @@ var quickServices = map[string]bool{"STATSZ": true, "VARZ": true, "HEALTHZ": tru
 // listenForRequests subscribes to all requests in the system account. Each queue has
 // one goroutine, which delivers one answer before it makes the next, so the load
 // stays the same however many requests wait.
-func (s *Server) listenForRequests(sys *liveAccount) {
+func (s *systemAPI) listenForRequests(sys *liveAccount) {
 	listen := s.listenerIn(sys)
-	if s.options().linked() {
-		s.remote.listen(sys)
+	if s.host.options().linked() {
+		s.listenToServers(sys)
 	}
 	q := &s.queues
 	listenHere := func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
@@ -65,7 +65,7 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 	listenHere(q.counts, system.SubscribersSubject, s.onSubscribersRequest)
 	s.listenAs(sys, everyServer)
 	s.listenAs(sys, s.id)
-	if s.options().Program == nil {
+	if s.host.options().Program == nil {
 		return
 	}
 	listen(q.info, serverRequest+everyServer, s.onStatsRequest)
@@ -76,7 +76,7 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 }
 
 // listenerIn returns a function that subscribes in the system account, and logs a failure.
-func (s *Server) listenerIn(sys *liveAccount) func(*delivery.HandlerQueue, string, func(*delivery.OwnedMessage)) {
+func (s *systemAPI) listenerIn(sys *liveAccount) func(*delivery.HandlerQueue, string, func(*delivery.OwnedMessage)) {
 	return func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
 		if _, err := q.Listen(sys, subject, "", handle); err != nil {
 			s.log.Errorf("Error listening on %s: %v", subject, err)
@@ -85,10 +85,10 @@ func (s *Server) listenerIn(sys *liveAccount) func(*delivery.HandlerQueue, strin
 }
 
 // listenAs subscribes to the requests for an id of this server, or for everyServer.
-func (s *Server) listenAs(sys *liveAccount, id string) {
+func (s *systemAPI) listenAs(sys *liveAccount, id string) {
 	q, listen := &s.queues, s.listenerIn(sys)
 	listen(q.info, serverRequest+id+".IDZ", s.onIdentityRequest)
-	if s.options().Program == nil {
+	if s.host.options().Program == nil {
 		return
 	}
 	if id != everyServer {
@@ -112,8 +112,8 @@ func (s *Server) listenAs(sys *liveAccount, id string) {
 }
 
 // addAlias makes the server answer to the id under which it asks an auth callout service, so that the service can kick a client.
-func (s *Server) addAlias(id string) {
-	if sys := s.systemAccount(); sys != nil {
+func (s *systemAPI) addAlias(id string) {
+	if sys := s.host.systemAccount(); sys != nil {
 		s.aliases.Store(id, nil)
 		s.listenAs(sys, id)
 	}
@@ -121,12 +121,12 @@ func (s *Server) addAlias(id string) {
 
 // onPageRequest answers with the body of a monitoring page; about one account, unless
 // account is empty.
-func (s *Server) onPageRequest(m *delivery.OwnedMessage, service, account string) {
+func (s *systemAPI) onPageRequest(m *delivery.OwnedMessage, service, account string) {
 	if account == system.EveryAccount && askedBy(m, account) {
 		return // an account with this name may not ask about others
 	}
 	s.sys.Respond(m, func() (any, error) {
-		body, err := s.options().Program.Answer(service, account, m.Payload)
+		body, err := s.host.options().Program.Answer(service, account, m.Payload)
 		if tooLarge := s.memory.CheckJSON(body); tooLarge != nil {
 			body = nil
 			err = tooLarge
@@ -154,8 +154,9 @@ type serverID struct {
 	Aliases []string `json:"alt_ids,omitempty"`
 }
 
-func (s *Server) onIdentityRequest(m *delivery.OwnedMessage) {
-	answer := &serverID{Name: s.options().ServerName, Host: s.info.Load().Host, ID: s.id}
+func (s *systemAPI) onIdentityRequest(m *delivery.OwnedMessage) {
+	self := s.host.describeServer()
+	answer := &serverID{Name: self.Name, Host: self.Host, ID: s.id}
 	for id := range s.aliases.Range {
 		answer.Aliases = append(answer.Aliases, id.(string))
 	}
@@ -164,7 +165,7 @@ func (s *Server) onIdentityRequest(m *delivery.OwnedMessage) {
 }
 
 // onConnsRequest answers with the number of an account's connections, if there are any.
-func (s *Server) onConnsRequest(m *delivery.OwnedMessage) {
+func (s *systemAPI) onConnsRequest(m *delivery.OwnedMessage) {
 	name := subjectAccount(m.Subject)
 	if m.Reply == "" {
 		return

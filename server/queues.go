@@ -27,9 +27,9 @@ type internalQueues struct {
 // accountShare bounds the requests of one account that wait for monitoring pages.
 const accountShare = 32
 
-// startQueues makes the queues. If there is a system account, it subscribes to requests
+// start makes the queues. If there is a system account, it subscribes to requests
 // there and begins to publish statistics.
-func (s *Server) startQueues() {
+func (s *systemAPI) start() {
 	const bytes = math.MaxInt64 // the budget decides
 	s.queues = internalQueues{
 		claims:  s.hub.NewQueue("claims", 4<<10, bytes),
@@ -46,7 +46,7 @@ func (s *Server) startQueues() {
 		users:    s.hub.NewSharedQueue("users", 16<<10, bytes, 256),
 	}
 	s.hub.Go(s.sys.Run)
-	if sys := s.systemAccount(); sys != nil {
+	if sys := s.host.systemAccount(); sys != nil {
 		s.listenForRequests(sys)
 		s.hub.Go(s.repeatConns)
 		s.hub.Go(s.repeatStats)

@@ -15,7 +15,8 @@ import (
 // remoteServers knows how many connections the accounts have on other servers. These publish the numbers when they
 // change, and repeat them. The limits of an account count all of its connections.
 type remoteServers struct {
-	srv *Server
+	self     string // the id of this server
+	accounts *liveAccounts
 
 	mu         sync.Mutex                            // guards the rest
 	byServer   map[string]map[string]connectionCount // by the id of the server and the name of the account
@@ -26,9 +27,9 @@ type remoteServers struct {
 
 type connectionCount struct{ all, leafNodes int64 }
 
-// listen subscribes to the events of other servers, once.
-func (rs *remoteServers) listen(sys *liveAccount) {
-	s := rs.srv
+// listenToServers subscribes to the events of other servers, once.
+func (s *systemAPI) listenToServers(sys *liveAccount) {
+	rs := &s.remote
 	rs.mu.Lock()
 	listening := rs.byServer != nil
 	if !listening {
@@ -41,7 +42,7 @@ func (rs *remoteServers) listen(sys *liveAccount) {
 		return
 	}
 	for subject, handle := range map[string]func(*delivery.OwnedMessage){
-		system.Subject(connsEventOf, "*"):      rs.onConns,
+		system.Subject(connsEventOf, "*"):      s.onRemoteConns,
 		system.Subject(statsEventOf, "*"):      rs.onStats,
 		delivery.LatencySubject + s.hub.Node(): func(m *delivery.OwnedMessage) { s.hub.HearLatency(m.Payload) },
 		system.Subject(shutdownEventOf, "*"): func(m *delivery.OwnedMessage) {
@@ -51,36 +52,38 @@ func (rs *remoteServers) listen(sys *liveAccount) {
 			}
 		},
 	} {
-		if _, err := s.queues.info.Listen(sys, subject, "", handle); err != nil {
-			s.log.Errorf("Error listening on %s: %v", subject, err)
-		}
+		s.listenerIn(sys)(s.queues.info, subject, handle)
 	}
 }
 
-// onConns follows a change on another server.
-func (rs *remoteServers) onConns(m *delivery.OwnedMessage) {
+// onRemoteConns follows a change on another server.
+func (s *systemAPI) onRemoteConns(m *delivery.OwnedMessage) {
 	var event struct {
 		Server    system.ServerInfo `json:"server"`
 		Account   string            `json:"acc"`
 		LeafNodes int64             `json:"leafnodes"`
 		All       int64             `json:"total_conns"`
 	}
-	if json.Unmarshal(m.Payload, &event) != nil || event.Server.ID == rs.srv.id || event.Server.ID == "" {
+	if json.Unmarshal(m.Payload, &event) != nil || event.Server.ID == s.id || event.Server.ID == "" {
 		return
 	}
-	a := rs.srv.accounts.named(event.Account)
+	a := s.accounts.named(event.Account)
 	if a == nil {
 		return
 	}
+	s.remote.setCount(event.Server.ID, a, connectionCount{event.All, event.LeafNodes})
+	s.host.shed(a)
+}
+
+func (rs *remoteServers) setCount(server string, a *liveAccount, n connectionCount) {
 	rs.mu.Lock()
-	if rs.byServer[event.Server.ID] == nil {
-		rs.byServer[event.Server.ID] = make(map[string]connectionCount)
+	defer rs.mu.Unlock()
+	if rs.byServer[server] == nil {
+		rs.byServer[server] = make(map[string]connectionCount)
 	}
-	rs.byServer[event.Server.ID][a.Name] = connectionCount{event.All, event.LeafNodes}
-	rs.heard[event.Server.ID] = time.Now()
+	rs.byServer[server][a.Name] = n
+	rs.heard[server] = time.Now()
 	rs.count(a)
-	rs.mu.Unlock()
-	rs.shed(a)
 }
 
 // reportingMax bounds the servers whose statistics are noted.
@@ -91,7 +94,7 @@ func (rs *remoteServers) onStats(m *delivery.OwnedMessage) {
 	id := strings.Split(m.Subject, ".")[2]
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if _, known := rs.reporting[id]; id != rs.srv.id && (known || len(rs.reporting) < reportingMax) {
+	if _, known := rs.reporting[id]; id != rs.self && (known || len(rs.reporting) < reportingMax) {
 		rs.reporting[id] = time.Now()
 	}
 }
@@ -105,15 +108,15 @@ func (rs *remoteServers) active() int {
 
 // shed closes the youngest connections of an account that is over its limits because clients have connected to several
 // servers at the same time. The other servers do the same, so more may close than necessary; their clients come back.
-func (rs *remoteServers) shed(a *liveAccount) {
+func (s *Server) shed(a *liveAccount) {
 	clients, leafNodes := a.Excess()
-	if n := rs.srv.leafNodes.Load(); n != nil && leafNodes > 0 {
+	if n := s.leafNodes.Load(); n != nil && leafNodes > 0 {
 		n.CloseYoungest(a, leafNodes)
 	}
 	if clients == 0 {
 		return
 	}
-	rs.srv.withYoungest(a.Name, max(0, a.Connections()-a.LeafNodes()-clients), func(w *worker, over map[uint64]bool) {
+	s.withYoungest(a.Name, max(0, a.Connections()-a.LeafNodes()-clients), func(w *worker, over map[uint64]bool) {
 		w.eachOf(a.Name, func(c *session) {
 			if over[c.Conn.ID()] {
 				c.tooManyInAccount()
@@ -141,8 +144,8 @@ func (rs *remoteServers) forget(ids ...string) {
 		delete(rs.byServer, id)
 		delete(rs.heard, id)
 		delete(rs.reporting, id)
-		for name := range maps.Keys(gone) {
-			if a := rs.srv.accounts.named(name); a != nil {
+		for name := range gone {
+			if a := rs.accounts.named(name); a != nil {
 				rs.count(a)
 			}
 		}
@@ -192,7 +195,8 @@ func (rs *remoteServers) forgetSilent(now time.Time) {
 }
 
 // setNeighbours follows a change of the cluster's servers. New ones get the numbers of this server.
-func (rs *remoteServers) setNeighbours(ids []string) {
+func (s *systemAPI) setNeighbours(ids []string) {
+	rs := &s.remote
 	rs.mu.Lock()
 	before := rs.neighbours
 	rs.neighbours = ids
@@ -200,9 +204,9 @@ func (rs *remoteServers) setNeighbours(ids []string) {
 	gone := slices.DeleteFunc(slices.Clone(before), func(id string) bool { return slices.Contains(ids, id) })
 	rs.forget(gone...)
 	if slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(before, id) }) {
-		for _, a := range rs.srv.accounts.all() {
+		for _, a := range s.accounts.all() {
 			if a.Connections() > 0 {
-				rs.srv.connsChanged(a)
+				s.connsChanged(a)
 			}
 		}
 	}

@@ -50,7 +50,6 @@ type Server struct {
 	accounts  *liveAccounts
 	global    *liveAccount
 	logins    *login.Service
-	aliases   sync.Map           // has the ids of addAlias as keys
 	tokens    *resolver.Accounts // the accounts of operator mode; nil without operators
 	started   time.Time
 
@@ -89,8 +88,8 @@ type Server struct {
 	done     chan struct{} // closed when Shutdown has ended
 
 	closed    closedRecords
-	queues    internalQueues
 	sys       *system.Account
+	api       systemAPI
 	jetStream atomic.Pointer[jetStream]
 	extension extension
 	linking   linking
@@ -99,7 +98,6 @@ type Server struct {
 	routes    atomic.Pointer[cluster.Routes]    // nil: no cluster
 	leafNodes atomic.Pointer[cluster.LeafNodes] // nil: none
 	gateways  atomic.Pointer[cluster.Gateways]  // nil: none
-	remote    remoteServers
 }
 
 // New checks the options and returns a server that does not run yet.
@@ -118,7 +116,7 @@ func New(o Options, log Logger) (*Server, error) {
 		log: log, id: id, memory: memory.New(0, false),
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
-	s.info.srv, s.remote.srv, s.extension.srv = s, s, s
+	s.info.srv, s.extension.srv = s, s
 	s.delays = delays.New(log, s.received)
 	s.watchdog = watchdog.New(s.watched, log)
 	s.underOperators(&o)
@@ -148,6 +146,10 @@ func New(o Options, log Logger) (*Server, error) {
 	s.createListeners()
 	if err := s.prepareLogins(pair); err != nil {
 		return nil, err
+	}
+	s.api = systemAPI{
+		host: s, id: id, log: log, quit: s.quit, hub: s.hub, sys: s.sys, memory: s.memory, accounts: s.accounts, tokens: s.tokens,
+		remote: remoteServers{self: id, accounts: s.accounts},
 	}
 	s.links.Set(cluster.Config{
 		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.logins.CheckLinkPassword,

@@ -272,7 +272,7 @@ func (c *session) Closed(_ *loop.Conn, err error) {
 	c.tellDisconnect(r)
 	c.DropAllSubs()
 	c.Account.Leave(false)
-	w.srv.connsChanged(c.Account)
+	w.srv.api.connsChanged(c.Account)
 	w.srv.remember(c, r, num, left)
 	w.unlink(c) // at last: a connection that is not counted any more has its record
 }

@@ -32,7 +32,7 @@ func (s *Server) Start() error {
 	s.hub.Start()
 	s.configureClientAccess(s.options())
 	s.info.refresh() // the first event of the system account may leave before the client port is chosen
-	s.startQueues()
+	s.api.start()
 	s.hub.Go(s.watch)
 	if err = s.startParts(); err == nil {
 		s.ready.Store(true)

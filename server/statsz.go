@@ -23,8 +23,8 @@ type serverStats struct {
 	Stats  any                `json:"statsz"`
 }
 
-func (s *Server) serverStats(i *system.ServerInfo) any {
-	stats, err := s.options().Program.Answer("STATSZ", "", nil)
+func (s *systemAPI) serverStats(i *system.ServerInfo) any {
+	stats, err := s.host.options().Program.Answer("STATSZ", "", nil)
 	if err != nil {
 		s.log.Errorf("Error counting for a system message: %v", err)
 	}
@@ -34,16 +34,16 @@ func (s *Server) serverStats(i *system.ServerInfo) any {
 // repeatStats publishes the statistics regularly, if anybody listens. It stops when the
 // server becomes a lame duck, because other servers place streams on servers that
 // publish statistics.
-func (s *Server) repeatStats() {
-	if s.options().Program == nil {
+func (s *systemAPI) repeatStats() {
+	if s.host.options().Program == nil {
 		return
 	}
 	subject := system.Subject(statsEventOf, s.id)
-	for interval := statsIntervalMin; s.pause(interval); interval = min(2*interval, statsIntervalMax) {
-		if s.InLameDuck() {
+	for interval := statsIntervalMin; pause(interval, s.quit); interval = min(2*interval, statsIntervalMax) {
+		if s.host.InLameDuck() {
 			return
 		}
-		if sys := s.systemAccount(); system.Hears(sys, subject) {
+		if sys := s.host.systemAccount(); system.Hears(sys, subject) {
 			s.sys.Tell(sys, subject, s.serverStats)
 		}
 	}
@@ -51,7 +51,7 @@ func (s *Server) repeatStats() {
 
 // onStatsRequest answers with the statistics. Without a reply subject it publishes them
 // as an event.
-func (s *Server) onStatsRequest(m *delivery.OwnedMessage) {
+func (s *systemAPI) onStatsRequest(m *delivery.OwnedMessage) {
 	to := m.Reply
 	if to == "" {
 		to = system.Subject(statsEventOf, s.id)

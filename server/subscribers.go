@@ -17,7 +17,7 @@ const subscribersWait = 500 * time.Millisecond
 
 // onSubscribersRequest answers with the number of subscriptions that receive a subject
 // in the asker's account, on all servers. The subject may be followed by a queue group.
-func (s *Server) onSubscribersRequest(m *delivery.OwnedMessage) {
+func (s *systemAPI) onSubscribersRequest(m *delivery.OwnedMessage) {
 	acc := m.Account
 	if info := codec.HeaderGet(m.Header, delivery.RequestInfoHeader); info != nil {
 		var who delivery.ClientInfo
@@ -34,7 +34,7 @@ func (s *Server) onSubscribersRequest(m *delivery.OwnedMessage) {
 	}
 	subject, queue, grouped := strings.Cut(strings.TrimSpace(string(m.Payload)), " ")
 	queue, _, _ = strings.Cut(queue, " ")
-	n := s.subscribers(acc, subject, queue, grouped)
+	n := s.host.subscribers(acc, subject, queue, grouped)
 	if others := s.remote.serving(acc.Name); others > 0 {
 		request := subscriptionsRequest{Account: acc.Name, Subject: subject}
 		if grouped {
@@ -54,7 +54,7 @@ type subscriptionsRequest struct {
 
 // subscribersElsewhere returns the number of subscriptions on the other servers, as far as they answer in time. Servers without a
 // connection of the account do not answer.
-func (s *Server) subscribersElsewhere(r *subscriptionsRequest, servers int) (sum int32) {
+func (s *systemAPI) subscribersElsewhere(r *subscriptionsRequest, servers int) (sum int32) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return 0
@@ -90,7 +90,7 @@ func (s *Server) subscribersElsewhere(r *subscriptionsRequest, servers int) (sum
 }
 
 // onSubscriptionsRequest tells another server how many subscriptions there are here.
-func (s *Server) onSubscriptionsRequest(m *delivery.OwnedMessage) {
+func (s *systemAPI) onSubscriptionsRequest(m *delivery.OwnedMessage) {
 	if m.From == nil {
 		return // this server asks the others
 	}
@@ -104,7 +104,7 @@ func (s *Server) onSubscriptionsRequest(m *delivery.OwnedMessage) {
 		return
 	}
 	if acc := s.accounts.find(request.Account); request.Account != "" && acc != nil && acc.Connections() > 0 {
-		s.sys.Reply(m, s.subscribers(acc, request.Subject, string(request.Queue), request.Queue != nil), delivery.CodingNone)
+		s.sys.Reply(m, s.host.subscribers(acc, request.Subject, string(request.Queue), request.Queue != nil), delivery.CodingNone)
 	}
 }
 

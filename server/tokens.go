@@ -68,7 +68,7 @@ type resolverHost struct{ srv *Server }
 
 func (h resolverHost) Mode() *resolver.Mode  { return h.srv.options().Operator }
 func (h resolverHost) SystemAccount() string { return h.srv.directory().System() }
-func (h resolverHost) OtherServers() int     { return h.srv.remote.servers() }
+func (h resolverHost) OtherServers() int     { return h.srv.api.remote.servers() }
 
 // fetch loads an account for a link. The link reports an account that stays unknown.
 func (h resolverHost) fetch(name string) {
@@ -85,7 +85,7 @@ func (h resolverHost) GatewayCluster() string {
 }
 
 func (h resolverHost) Queues() resolver.Queues {
-	q := &h.srv.queues
+	q := &h.srv.api.queues
 	return resolver.Queues{Updates: q.claims, Lookups: q.lookups, Answers: q.answers}
 }
 

@@ -37,14 +37,14 @@ type shownResponses struct {
 }
 
 // onUserInfo answers a client's request for its own user. An unrestricted user of the system account may also look others up.
-func (s *Server) onUserInfo(m *delivery.OwnedMessage) {
+func (s *systemAPI) onUserInfo(m *delivery.OwnedMessage) {
 	if m.From == nil {
 		return
 	}
 	var request struct {
 		LookUp *string `json:"look_up"`
 	}
-	operator := m.From.Name == s.options().Directory.System() && m.Who != nil && !m.Who.Restricted()
+	operator := m.From.Name == s.host.options().Directory.System() && m.Who != nil && !m.Who.Restricted()
 	if operator && json.Unmarshal(m.Payload, &request) == nil && request.LookUp != nil {
 		s.sys.Answer(m, s.lookUpUser(*request.LookUp), nil)
 		return
@@ -59,8 +59,8 @@ type userLookup struct {
 }
 
 // lookUpUser takes the name under which /connz shows a client.
-func (s *Server) lookUpUser(name string) userLookup {
-	o := s.options()
+func (s *systemAPI) lookUpUser(name string) userLookup {
+	o := s.host.options()
 	d := o.Directory
 	contents := d.Contents()
 	u := d.User(cmp.Or(name, contents.NoAuthUser))
@@ -77,7 +77,7 @@ func (s *Server) lookUpUser(name string) userLookup {
 	return userLookup{Login: "unknown"}
 }
 
-func (s *Server) userInfo(acc *liveAccount, who *account.Identity) *userInfo {
+func (s *systemAPI) userInfo(acc *liveAccount, who *account.Identity) *userInfo {
 	out := &userInfo{Account: acc.Name, AccountName: s.tokens.Tag(acc.Name)}
 	if who == nil {
 		return out
