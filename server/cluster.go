@@ -110,7 +110,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 	}
 	r.Known = c.TLS.known(c.User)
 	r.ByCertificate = c.TLS.maps()
-	if r.TLS = s.linkTLS.Load().route.side(); r.TLS != nil {
+	if r.TLS = s.tls.links.Load().route.side(); r.TLS != nil {
 		r.Self.TLSRequired, r.Self.TLSVerify = true, true
 	}
 	if g := s.gateways.Load(); g != nil {

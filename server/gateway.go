@@ -75,14 +75,14 @@ func (s *Server) gatewayOptions() cluster.GatewayOptions {
 		ConnectRetries: g.ConnectRetries, Backoff: g.ConnectBackoff, RejectUnknown: g.RejectUnknown,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		FoundJetStream: s.foundJetStream,
-		TLS:            s.linkTLS.Load().gateway.side(), RemoteTLS: make(map[string]*loop.TLS),
+		TLS:            s.tls.links.Load().gateway.side(), RemoteTLS: make(map[string]*loop.TLS),
 	}
 	if o.replicates() {
 		c.Self.Domain = o.domain()
 	}
 	for _, r := range g.Remotes {
 		c.Remotes = append(c.Remotes, &r.GatewayRemote)
-		if own := s.linkTLS.Load().clusters[r.Name]; own != nil {
+		if own := s.tls.links.Load().clusters[r.Name]; own != nil {
 			c.RemoteTLS[r.Name] = own.loop
 		}
 	}

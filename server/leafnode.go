@@ -162,7 +162,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 		Host: l.Host, Port: l.Port, Advertise: hostPort(l.Advertise), NoAdvertise: l.NoAdvertise, AuthTimeout: l.AuthTimeout,
 		PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
 		WriteDeadline: l.WriteDeadline, CloseSlow: l.CloseSlow, Compression: l.Compression, Thresholds: l.Thresholds,
-		MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect, Remotes: s.linkTLS.Load().hubs, PlainStreams: l.PlainStreams,
+		MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect, Remotes: s.tls.links.Load().hubs, PlainStreams: l.PlainStreams,
 		TrustedProxies: o.login().UsableProxies(),
 		ErrorReports:   o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		Authenticate: s.authenticateLeaf, Event: s.onLeafNode, Extender: &s.extension,
@@ -185,7 +185,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 		c.WebTLS = &loop.TLS{Config: t.loop.Config, Verify: t.o.verifyPeer, Review: t.check.Add}
 	}
 	if t := l.TLS; t != nil {
-		c.TLS = s.linkTLS.Load().leaf.side()
+		c.TLS = s.tls.links.Load().leaf.side()
 		c.HandshakeFirst = t.HandshakeFirst
 		c.HandshakeFallback = t.HandshakeFallback
 		c.Self.TLSRequired, c.Self.TLSVerify = true, t.Verify

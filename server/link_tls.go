@@ -19,7 +19,7 @@ type linkSides struct {
 }
 
 // prepareLinks makes the settings of TLS for later links. It may wait for OCSP responders.
-func (s *Server) prepareLinks(o *Options) (*linkSides, error) {
+func (s *tlsState) prepareLinks(o *Options) (*linkSides, error) {
 	all := &linkSides{clusters: make(map[string]*listenerTLS)}
 	prepare := func(t *TLSOptions, kind string) (c *listenerTLS, err error) {
 		if c, err = s.prepareLink(o, t, kind); err != nil {
@@ -61,7 +61,7 @@ const leafKind = "Leafnode"
 
 // prepareLink makes the settings for one kind of links. Routes and gateways send the staples of their certificates, and
 // want one from the other server if they have one. The certificates of leaf nodes are checked by OCSP if the options say so.
-func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerTLS, error) {
+func (s *tlsState) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerTLS, error) {
 	if t == nil {
 		return nil, nil
 	}
@@ -117,7 +117,7 @@ func describeLinkTLS(t *cluster.LinkTLS) *ConnTLS {
 
 // checkHub returns a copy of a remote whose open link is reviewed at a reload. Unless p is nil, the copy also checks the certificate of
 // the hub by OCSP.
-func (s *Server) checkHub(o *Options, r *cluster.LeafRemote, p *certs.PeerOptions) *cluster.LeafRemote {
+func (s *tlsState) checkHub(o *Options, r *cluster.LeafRemote, p *certs.PeerOptions) *cluster.LeafRemote {
 	out := *r
 	check := &certs.Check{Review: &s.review, Quick: r.CheckHub}
 	if r.CheckHub != nil {
@@ -141,8 +141,8 @@ func (s *Server) checkHub(o *Options, r *cluster.LeafRemote, p *certs.PeerOption
 }
 
 // peersOf returns what asks responders about certificates of peers. dialled is set for servers that this one connects to.
-func (s *Server) peersOf(o *Options, p *certs.PeerOptions, dialled bool) *certs.Peers {
-	return certs.NewPeers(*p, dialled, s.peerCache.open(o.PeerCache, s.log), s.log, ocspEvents{s})
+func (s *tlsState) peersOf(o *Options, p *certs.PeerOptions, dialled bool) *certs.Peers {
+	return certs.NewPeers(*p, dialled, s.peerCache.open(o.PeerCache, s.log), s.log, s.witness)
 }
 
 // each calls f for all settings.

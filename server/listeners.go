@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"peregrine/account"
@@ -51,17 +50,17 @@ type clientSettings struct {
 	pingInterval     time.Duration      // 0 is the server's
 }
 
-// endpoint is a row of listenerTable in one server. It implements listener.Host. Only tls changes after New.
+// endpoint is a row of listenerTable in one server. It implements listener.Host. Its fields are fixed by New.
 type endpoint struct {
 	spec     listenerSpec
 	srv      *Server
 	listener listener.Listener
-	tls      atomic.Pointer[listenerTLS] // for new connections; nil: TLS is off
+	tls      *tlsSlot
 }
 
 func (s *Server) createListeners() {
 	for _, spec := range listenerTable {
-		e := &endpoint{spec: spec, srv: s}
+		e := &endpoint{spec: spec, srv: s, tls: s.tls.addListener(spec)}
 		e.listener = spec.create(e)
 		s.endpoints = append(s.endpoints, e)
 	}

@@ -41,7 +41,7 @@ type ocspEvent struct {
 }
 
 // ocspEvents publishes events for package certs.
-type ocspEvents struct{ s *Server }
+type ocspEvents struct{ api *systemAPI }
 
 // LinkInvalid implements certs.Witness.
 func (e ocspEvents) LinkInvalid(peer, link *x509.Certificate, reason string) {
@@ -54,10 +54,10 @@ func (e ocspEvents) PeerRejected(peer *x509.Certificate, reason string) {
 }
 
 func (e ocspEvents) publish(form, kind string, event *ocspEvent) {
-	sys, subject := e.s.systemAccount(), system.Subject(form, e.s.id)
+	sys, subject := e.api.host.systemAccount(), system.Subject(form, e.api.id)
 	if sys == nil || !system.Hears(sys, subject) {
 		return
 	}
 	event.Event = system.NewEvent(kind, time.Now())
-	e.s.sys.Tell(sys, subject, func(i *system.ServerInfo) any { event.Server = i; return event })
+	e.api.sys.Tell(sys, subject, func(i *system.ServerInfo) any { event.Server = i; return event })
 }

@@ -208,7 +208,7 @@ func (c *session) badProxy(err error) {
 // arrived.
 func (c *session) secure(b []byte) {
 	t := c.preface.tls
-	if limit := t.o.RateLimit; limit > 0 && !c.w.srv.handshakes.allow(limit, time.Now()) {
+	if limit := t.o.RateLimit; limit > 0 && !c.w.srv.tls.handshakes.allow(limit, time.Now()) {
 		c.sendErr(errThrottled)
 		c.close(MaxConnectionsExceeded)
 		return

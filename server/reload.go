@@ -43,7 +43,7 @@ func (s *Server) Reload(o Options) error {
 	s.mu.Lock()
 	running := s.running && !s.stopped
 	s.mu.Unlock()
-	if err := s.setTLS(&o, running); err != nil {
+	if err := s.tls.set(&o, running); err != nil {
 		return err
 	}
 	o.Port, o.ServerName, o.Program = old.Port, old.ServerName, old.Program
@@ -86,7 +86,7 @@ func (s *Server) Reload(o Options) error {
 	}
 	s.extension.startWatchingHubs()
 	s.reloadListeners(old, &o)
-	s.finishReview()
+	s.tls.finishReview(func() { s.onLoops(func(*worker) {}) })
 	s.evict(o.MaxConn)
 	s.evictFrom()
 	return s.reloadJetStream()

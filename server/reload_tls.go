@@ -16,14 +16,13 @@ import (
 //	in the background             OCSP
 
 // checkOf returns the check of open connections for the settings of a TLS block.
-func (s *Server) checkOf(t *TLSOptions) *certs.Check {
+func (s *tlsState) checkOf(t *TLSOptions) *certs.Check {
 	return &certs.Check{Review: &s.review, Quick: t.verifyPeer}
 }
 
 // finishReview closes the connections that the loops could not judge, if their certificates are refused. It does not wait for
-// OCSP responders, and cancels the requests of the previous reload.
-func (s *Server) finishReview() {
-	awaitLoops := func() { s.onLoops(func(*worker) {}) }
+// OCSP responders, and cancels the requests of the previous reload. awaitLoops returns when the loops have run all posted calls.
+func (s *tlsState) finishReview(awaitLoops func()) {
 	awaitLoops() // links are added by posted calls
 	askResponders := s.review.Run()
 	awaitLoops()

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -22,7 +21,6 @@ import (
 	"peregrine/internal/base/memory"
 	"peregrine/internal/base/version"
 	"peregrine/internal/base/watchdog"
-	"peregrine/internal/certs"
 	"peregrine/internal/delivery"
 	"peregrine/internal/seams/delays"
 	"peregrine/internal/system"
@@ -53,12 +51,8 @@ type Server struct {
 	tokens    *resolver.Accounts // the accounts of operator mode; nil without operators
 	started   time.Time
 
-	linkTLS       atomic.Pointer[linkSides] // for new links
+	tls           tlsState
 	rates         ratelimit.Table
-	handshakes    rateLimit
-	peerCache     peerCache
-	review        certs.Review // of open connections, see reload_tls.go
-	cancelReview  atomic.Pointer[context.CancelFunc]
 	info          infoSource
 	clientLimits  atomic.Pointer[loop.Limits]
 	connections   atomic.Int64 // open or being opened
@@ -117,6 +111,7 @@ func New(o Options, log Logger) (*Server, error) {
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
 	s.info.srv, s.extension.srv = s, s
+	s.tls = tlsState{log: log, quit: s.quit, witness: ocspEvents{&s.api}, revoked: func() { go s.Shutdown() }}
 	s.delays = delays.New(log, s.received)
 	s.watchdog = watchdog.New(s.watched, log)
 	s.underOperators(&o)
@@ -166,7 +161,7 @@ func New(o Options, log Logger) (*Server, error) {
 	if err := s.openResolver(); err != nil {
 		return nil, err
 	}
-	if err := s.setTLS(&o, false); err != nil {
+	if err := s.tls.set(&o, false); err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -54,7 +54,7 @@ func (s *Server) startParts() error {
 		s.startStep(open, startsBeforeLinks), s.startStep(open, startsAfterLinks),
 		s.startGateways, s.startLeafNodes, s.startCluster,
 		s.startStep(open, startsLast),
-		func() error { s.startTLS(); return nil },
+		func() error { s.tls.start(s.options().TLS); return nil },
 		s.startStep(serve, startsBeforeLinks), s.serveLinks, s.synchronizeResolver,
 		s.startStep(serve, startsAfterLinks), s.startStep(serve, startsLast),
 	} {

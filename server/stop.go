@@ -108,7 +108,7 @@ func (s *Server) stopParts(running bool) {
 	s.hub.Wait()
 	s.tokens.Close()
 	s.logins.ConfigureIssuers(nil)
-	s.closeTLS()
+	s.tls.close()
 }
 
 // shutdownFlush bounds the time for clients to receive their last bytes.

@@ -47,46 +47,6 @@ type listenerTLS struct {
 	pages   *tls.Config    // for monitoring pages
 }
 
-// setTLS applies the TLS options in o to later connections. It may wait for
-// OCSP responders. On an error nothing has changed.
-func (s *Server) setTLS(o *Options, running bool) (err error) {
-	next := make([]*listenerTLS, len(s.endpoints))
-	defer func() {
-		if err != nil {
-			for _, c := range next {
-				c.close()
-			}
-		}
-	}()
-	for i, e := range s.endpoints {
-		next[i], err = s.prepareTLS(o, e.spec.settings(o).tls, e.spec.name)
-		if err != nil {
-			return err
-		}
-		if next[i] != nil && e.spec.adaptTLS != nil {
-			e.spec.adaptTLS(next[i])
-		}
-	}
-	links, err := s.prepareLinks(o)
-	if err != nil {
-		return err
-	}
-	old := s.linkTLS.Swap(links)
-	go old.close()
-	if running {
-		links.run()
-	}
-	for i, e := range s.endpoints {
-		if old := e.tls.Swap(next[i]); old != nil {
-			go old.close()
-		}
-		if running {
-			next[i].run()
-		}
-	}
-	return nil
-}
-
 func (c *listenerTLS) close() {
 	if c != nil {
 		c.stapler.Close()
@@ -97,59 +57,6 @@ func (c *listenerTLS) run() {
 	if c != nil && c.stapler != nil {
 		c.stapler.Run()
 	}
-}
-
-// prepareTLS makes the TLS state for later connections of a listener, which kind names in
-// the log. It returns nil if t is nil: TLS is off.
-func (s *Server) prepareTLS(o *Options, t *TLSOptions, kind string) (*listenerTLS, error) {
-	if t == nil {
-		return nil, nil
-	}
-	config := t.Config()
-	c := &listenerTLS{o: t, check: s.checkOf(t)}
-	var err error
-	if c.stapler, err = s.staple(o, t, kind, config); err != nil {
-		return nil, err
-	}
-	c.loop = &loop.TLS{Config: config, Timeout: t.Timeout}
-	if t.OCSPPeer != nil {
-		s.log.Debugf("Plugging TLS OCSP peer for [%s]", kind)
-		if t.asksInVain() {
-			c.stapler.Close()
-			return nil, certs.ErrMTLSRequired
-		}
-		c.peers = true
-		c.check.Peers = s.peersOf(o, t.OCSPPeer, false)
-		c.loop.Verify = c.check.Peers.Verify
-	}
-	c.pages = config.Clone()
-	if c.peers {
-		c.pages.VerifyConnection = c.loop.Verify
-	} else {
-		c.pages.ClientAuth = tls.NoClientCert
-	}
-	return c, nil
-}
-
-// staple makes handshakes with config send the staples of the certificates. The result is nil if none needs one.
-func (s *Server) staple(o *Options, t *TLSOptions, kind string, config *tls.Config) (*certs.Stapler, error) {
-	staple := o.Staple
-	staple.Kind = kind
-	staple.Revoked = func() { go s.Shutdown() }
-	stapler, err := certs.NewStapler(staple, &t.Options, s.log)
-	if stapler != nil {
-		stapler.Plug(config)
-	}
-	return stapler, err
-}
-
-// closeTLS stops the goroutines that serve TLS.
-func (s *Server) closeTLS() {
-	for _, e := range s.endpoints {
-		e.tls.Load().close()
-	}
-	s.linkTLS.Load().close()
-	s.peerCache.close()
 }
 
 // peerCache holds the cache of OCSP answers about clients. The cache is opened
@@ -208,7 +115,7 @@ type TLSStats struct {
 
 // TLSStats returns how clients use TLS. Any goroutine may call it.
 func (s *Server) TLSStats() TLSStats {
-	t, checks := s.nats().tls.Load(), s.linkTLS.Load().checksPeers()
+	t, checks := s.nats().tls.Load(), s.tls.links.Load().checksPeers()
 	var st TLSStats
 	if t != nil {
 		st = TLSStats{
@@ -218,7 +125,7 @@ func (s *Server) TLSStats() TLSStats {
 		checks = checks || t.peers
 	}
 	if checks {
-		st.PeerCache = s.peerCache.stats()
+		st.PeerCache = s.tls.peerCache.stats()
 	}
 	return st
 }
@@ -420,28 +327,4 @@ func (t *TLSOptions) rateLimit() int64 {
 		return 0
 	}
 	return t.RateLimit
-}
-
-// startTLS keeps OCSP staples fresh and logs whether clients have to use TLS.
-func (s *Server) startTLS() {
-	for _, e := range s.endpoints {
-		e.tls.Load().run()
-	}
-	s.linkTLS.Load().run()
-	t := s.options().TLS
-	if t == nil {
-		return
-	}
-	firstOnly := t.HandshakeFirst && t.HandshakeFallback == 0
-	if t.AllowNonTLS && !firstOnly {
-		s.log.Noticef("TLS available for client connections")
-	} else {
-		s.log.Noticef("TLS required for client connections")
-	}
-	if firstOnly {
-		s.log.Warnf("Clients that are not using \"TLS Handshake First\" option will fail to connect")
-	}
-	if t.RateLimit > 0 {
-		go s.handshakes.watch(s.quit, s.log)
-	}
 }
