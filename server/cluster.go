@@ -102,7 +102,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		Host:        c.Host, Port: c.Port, AuthTimeout: c.AuthTimeout, PingInterval: c.PingInterval, MaxPingsOut: c.MaxPingsOut,
 		Thresholds: c.Thresholds, WriteDeadline: c.WriteDeadline, CloseSlow: c.CloseSlow, Import: c.Import, Export: c.Export,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
-		Servers: s.api.setNeighbours, URLs: s.info.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.foundJetStream,
+		Servers: s.api.setNeighbours, URLs: s.info.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.linking.foundJetStream,
 	}
 	if o.Program != nil {
 		r.Self.Status = true

@@ -34,6 +34,9 @@
 // by Server.mu, off the path of messages. Handlers of requests in the system account
 // run on the goroutines of their delivery.HandlerQueue.
 //
+// Three parts of the Server own their state and reach it only through small interfaces: systemAPI answers those
+// requests, tlsState has the TLS settings, and linking applies imports and exports. Each states and asserts its invariant.
+//
 // # Path of a message
 //
 //	session.Data ─▶ Parser.Next ─▶ session.publish ─▶ delivery.Client.Publish

@@ -74,7 +74,7 @@ func (s *Server) gatewayOptions() cluster.GatewayOptions {
 		PingInterval: g.PingInterval, MaxPingsOut: g.MaxPingsOut, WriteDeadline: g.WriteDeadline, CloseSlow: g.CloseSlow,
 		ConnectRetries: g.ConnectRetries, Backoff: g.ConnectBackoff, RejectUnknown: g.RejectUnknown,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
-		FoundJetStream: s.foundJetStream,
+		FoundJetStream: s.linking.foundJetStream,
 		TLS:            s.tls.links.Load().gateway.side(), RemoteTLS: make(map[string]*loop.TLS),
 	}
 	if o.replicates() {

@@ -14,10 +14,9 @@ const allAPI = api.Prefix + ".>"
 
 // foundJetStream makes the JetStream behind a route or gateway reachable for the clients of this server. foreign is set if
 // nats-servers run it. It does not block.
-func (s *Server) foundJetStream(foreign bool) {
-	k := &s.linking
-	idle := s.options().JetStream == nil
-	first := !k.served.Swap(true) && idle && s.options().domain() != ""
+func (k *linking) foundJetStream(foreign bool) {
+	idle := k.host.options().JetStream == nil
+	first := !k.served.Swap(true) && idle && k.host.options().domain() != ""
 	firstForeign := foreign && idle && !k.foreign.Swap(true)
 	if !first && !firstForeign {
 		return
@@ -25,32 +24,32 @@ func (s *Server) foundJetStream(foreign bool) {
 	go func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		s.reachJetStream()
-		s.link()
-		for _, a := range s.accounts.all() {
-			s.links.StreamsChanged(a) // leaf links ask for the new subjects
+		k.reachJetStream()
+		k.link()
+		for _, a := range k.accounts.all() {
+			k.links.StreamsChanged(a) // leaf links ask for the new subjects
 		}
 	}()
 }
 
 // reachJetStream adds the mappings of the domain and withForeignAPI to the book. The caller holds the lock.
-func (s *Server) reachJetStream() {
-	if k := &s.linking; !k.foreign.Load() && (!k.served.Load() || s.options().JetStream != nil) {
+func (k *linking) reachJetStream() {
+	if !k.foreign.Load() && (!k.served.Load() || k.host.options().JetStream != nil) {
 		return
 	}
 	var all []*account.Definition
-	for _, a := range s.accounts.all() {
-		all = append(all, s.withForeignAPI(s.options().whole(a.Definition.Load(), true)))
+	for _, a := range k.accounts.all() {
+		all = append(all, k.withForeignAPI(k.host.options().whole(a.Definition.Load(), true)))
 	}
-	s.linking.book.Set(all...) // an account's own import of these subjects wins
+	k.book.Set(all...) // an account's own import of these subjects wins
 }
 
 // withForeignAPI adds the export of the API to the system account, and its import to an account with JetStream.
-func (s *Server) withForeignAPI(def *account.Definition) *account.Definition {
-	o := s.options()
+func (k *linking) withForeignAPI(def *account.Definition) *account.Definition {
+	o := k.host.options()
 	d := *def
 	switch system := o.Directory.System(); {
-	case !s.linking.foreign.Load() || system == "":
+	case !k.foreign.Load() || system == "":
 		return def
 	case def.Name == system:
 		d.Exports = append(slices.Clone(d.Exports), account.Export{Service: true, Subject: allAPI})

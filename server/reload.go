@@ -58,7 +58,7 @@ func (s *Server) Reload(o Options) error {
 	s.opts.Store(&o)
 	s.ResizeMemory()
 	s.clientLimits.Store(clientLimits(&o))
-	s.linkAll(book)
+	s.linking.linkAll(book)
 	s.tokens.Reload()
 	if !running {
 		return nil

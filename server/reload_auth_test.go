@@ -192,7 +192,7 @@ func TestAccountsDefinedDuringReload(t *testing.T) {
 	define := func(name, subject string) {
 		d := account.NewDefinition(name)
 		d.Imports = []account.Import{{Account: "P", Subject: subject}}
-		if problems := s.defineAccounts(d); len(problems) > 0 {
+		if problems := s.linking.defineAccounts(d); len(problems) > 0 {
 			t.Fatal(account.Fold(problems))
 		}
 	}
@@ -203,7 +203,7 @@ func TestAccountsDefinedDuringReload(t *testing.T) {
 	}
 	define("A", "b")
 	define("B", "b")
-	s.linkAll(book)
+	s.linking.linkAll(book)
 	for _, name := range []string{"A", "B"} {
 		if l := s.linking.book.Links(name); l == nil || len(l.Streams) != 1 || l.Streams[0].Subject != "b" {
 			t.Errorf("%s is connected by %+v", name, l)

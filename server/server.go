@@ -134,6 +134,7 @@ func New(o Options, log Logger) (*Server, error) {
 		MaxPending: func() int64 { return s.options().MaxPending },
 	})
 	s.accounts = newLiveAccounts(s.hub, o.Directory)
+	s.linking = linking{host: s, log: log, hub: s.hub, links: s.links, accounts: s.accounts}
 	s.global = s.accounts.find(account.Global)
 	s.opts.Store(&o)
 	s.ResizeMemory()
@@ -154,7 +155,7 @@ func New(o Options, log Logger) (*Server, error) {
 		RouteRestored: func(carries func(string) bool) { s.mqtt().RouteRestored(carries) },
 	})
 	s.accounts.setLearned(s.links.Learned)
-	s.linkAll(book)
+	s.linking.linkAll(book)
 	s.closed.max = o.MaxClosedClients
 	s.closed.bytes.Attach(s.memory.Pool(memory.ClosedClients))
 	s.clientLimits.Store(clientLimits(&o))

@@ -91,7 +91,7 @@ func (h resolverHost) Queues() resolver.Queues {
 
 func (h resolverHost) Define(definitions []*account.Definition) []*account.Problem {
 	defer h.srv.followJetStream(definitions)
-	return h.srv.defineAccounts(definitions...)
+	return h.srv.linking.defineAccounts(definitions...)
 }
 
 func (h resolverHost) Changed(from, to *operator.Account) {

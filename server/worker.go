@@ -58,3 +58,22 @@ func (w *worker) each(f func(c *session)) {
 		c = next
 	}
 }
+
+// onLoops runs f on every loop. It returns when all loops have run it or the server
+// stops. It must not be called on a loop.
+func (s *Server) onLoops(f func(w *worker)) {
+	done := make(chan struct{}, len(s.workers))
+	posted := 0
+	for _, w := range s.workers {
+		if w.Loop.Post(func() { f(w); done <- struct{}{} }) {
+			posted++
+		}
+	}
+	for range posted {
+		select {
+		case <-done:
+		case <-s.quit:
+			return
+		}
+	}
+}
