@@ -55,7 +55,7 @@ func (s *systemAPI) listenForRequests(sys *liveAccount) {
 	}
 	q := &s.queues
 	listenHere := func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
-		if _, err := q.ListenHere(sys, subject, "", handle); err != nil {
+		if _, err := q.ListenHere(sys, subject, "", s.onlyOn(q, handle)); err != nil {
 			s.log.Errorf("Error listening on %s: %v", subject, err)
 		}
 	}
@@ -78,7 +78,7 @@ func (s *systemAPI) listenForRequests(sys *liveAccount) {
 // listenerIn returns a function that subscribes in the system account, and logs a failure.
 func (s *systemAPI) listenerIn(sys *liveAccount) func(*delivery.HandlerQueue, string, func(*delivery.OwnedMessage)) {
 	return func(q *delivery.HandlerQueue, subject string, handle func(*delivery.OwnedMessage)) {
-		if _, err := q.Listen(sys, subject, "", handle); err != nil {
+		if _, err := q.Listen(sys, subject, "", s.onlyOn(q, handle)); err != nil {
 			s.log.Errorf("Error listening on %s: %v", subject, err)
 		}
 	}

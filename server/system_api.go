@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"peregrine/internal/auth/resolver"
+	"peregrine/internal/base/invariant"
 	"peregrine/internal/base/memory"
 	"peregrine/internal/delivery"
 	"peregrine/internal/system"
@@ -39,4 +40,15 @@ type systemHost interface {
 	subscribers(acc *liveAccount, subject, queue string, grouped bool) int32
 	kickLeafNode(id uint64) error
 	shed(*liveAccount)
+}
+
+// onlyOn returns handle with an assertion of the invariant. A failure drops the request, because the handler could block a loop.
+func (s *systemAPI) onlyOn(q *delivery.HandlerQueue, handle func(*delivery.OwnedMessage)) func(*delivery.OwnedMessage) {
+	return func(m *delivery.OwnedMessage) {
+		if !q.Busy() {
+			s.log.Errorf("%v", invariant.Failf("server: the handler of %s runs outside its queue", m.Subject))
+			return
+		}
+		handle(m)
+	}
 }

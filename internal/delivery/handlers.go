@@ -75,6 +75,9 @@ func (h *Hub) Queues() (all []QueueStats) {
 	return all
 }
 
+// Busy reports whether the queue's goroutine is in a handler.
+func (q *HandlerQueue) Busy() bool { return q.running.Load() != 0 }
+
 func (q *HandlerQueue) run() {
 	for {
 		select {
