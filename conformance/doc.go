@@ -2,7 +2,7 @@
 //
 // Both servers run as separate processes from their real binaries. The tests
 // reach them only over loopback and see what a user sees. From the product's module
-// they import only helpers, such as internal/config/corpus and the probes for stalls. These tests
+// they import only helpers, such as internal/testworld/corpus and the probes for stalls. These tests
 // are a separate module so that the reference server and the official Go client
 // never become dependencies of the product.
 //

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"peregrine/conformance/harness"
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // askedAtMost is how often the reference is asked before an answer of it that

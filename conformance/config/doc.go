@@ -3,7 +3,7 @@
 //
 // Texts, places and digests must be the same; the files that are an exception
 // are listed, with the reason, in internal/config/testdata/exceptions.txt. What counts as
-// the same is decided by peregrine/internal/config/corpus, the one package of the product's
+// the same is decided by peregrine/internal/testworld/corpus, the one package of the product's
 // module that these tests use. It knows nothing of the product.
 //
 // # Invariants

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/conformance/harness"
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // TestReloads compares what the servers say of changes of their configuration.

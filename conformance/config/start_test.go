@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"peregrine/conformance/harness"
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // TestStartRefusals compares why servers do not start with files that -t accepts.

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"peregrine/conformance/harness"
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // aside are files that a test does not start with: they name places outside the

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"peregrine/conformance/harness"
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // launch starts a server with a block for WebSocket. It returns why the server ends, or what

@@ -70,7 +70,7 @@ func TestFlags(t *testing.T) {
 		o.Peregrine.Loops != 3 || !slices.Equal(o.Peregrine.PinCPUs, []int{0, 2, 3}) || o.Logtime {
 		t.Errorf("%+v %+v", o, c)
 	}
-	if pos, ok := o.Where("port"); !ok || pos.File != "-p" {
+	if pos, ok := o.where["port"]; !ok || pos.File != "-p" {
 		t.Errorf("port is set by %v", pos)
 	}
 }

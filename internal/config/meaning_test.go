@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // fileWith returns a file that sets one option of the table.

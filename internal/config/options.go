@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -110,13 +111,6 @@ type Options struct {
 	where map[string]grammar.Pos // of the options that a file or a flag set, by path
 }
 
-// Where returns the place where the option with the given path was set; ok is false if it
-// was not set. The place of an option set by a flag has no line.
-func (o *Options) Where(path string) (pos grammar.Pos, ok bool) {
-	pos, ok = o.where[path]
-	return pos, ok
-}
-
 // WriteTimeout is the policy for a connection whose write misses its deadline.
 type WriteTimeout uint8
 
@@ -141,9 +135,7 @@ func (w WriteTimeout) String() string {
 func writeTimeout[T any](at func(T) *WriteTimeout, s Spec) entry[T] {
 	s.Range = "`default`, `close` or `retry`"
 	s.Doc = "Action when a write exceeds `write_deadline`."
-	if s.Default == "" {
-		s.Default = `"default"`
-	}
+	s.Default = cmp.Or(s.Default, `"default"`)
 	s = used(s, at)
 	return custom("write_timeout", kindText, func(r *reader, k key, into T) {
 		name, ok := r.str(k.Value)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // outcomeOf is what our reload does, in sorted lines.

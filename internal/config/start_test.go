@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/config/corpus"
+	"peregrine/internal/testworld/corpus"
 )
 
 // startFiles are configurations that -t accepts and a start refuses.

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-//go:embed markdown_head.txt
+//go:embed testdata/markdown_head.txt
 var documentationHead string
 
 // Documentation writes docs/configuration.md.
