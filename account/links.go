@@ -1,6 +1,7 @@
 package account
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -180,10 +181,7 @@ func connectStream(im *Import) (*StreamImport, error) {
 
 // connectService compiles a service import. The caller sets its Export.
 func connectService(im *Import) (*ServiceImport, error) {
-	local := im.Local
-	if local == "" {
-		local = im.Subject
-	}
+	local := cmp.Or(im.Local, im.Subject)
 	m := &ServiceImport{Account: im.Account, Local: local, Subject: im.Subject, Share: im.Share, Given: im.Given}
 	if !sublist.HasWildcard(im.Subject) {
 		return m, nil

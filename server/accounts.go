@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -42,9 +43,7 @@ func (l *liveAccounts) setLearned(f func(*liveAccount)) {
 
 // find returns an account, or nil. "" is the global account.
 func (l *liveAccounts) find(name string) *liveAccount {
-	if name == "" {
-		name = account.Global
-	}
+	name = cmp.Or(name, account.Global)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.byName[name]
@@ -98,11 +97,7 @@ func (l *liveAccounts) follow(d *account.Directory, keep func(name string) bool)
 func (l *liveAccounts) all() []*liveAccount {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	all := make([]*liveAccount, 0, len(l.byName))
-	for _, a := range l.byName {
-		all = append(all, a)
-	}
-	return all
+	return slices.AppendSeq(make([]*liveAccount, 0, len(l.byName)), maps.Values(l.byName))
 }
 
 // withRetired returns all accounts that may have subscriptions.

@@ -67,7 +67,7 @@ type Server struct {
 	safeStop  sync.Once             // the wait before lame duck mode
 	leaving   atomic.Bool           // LameDuck or Shutdown has begun: no new clients
 	abandoned atomic.Bool           // Shutdown has missed its deadline
-	backupErr atomic.Pointer[error] // see BackupErr
+	backupErr atomic.Pointer[error] // why Shutdown has not written the last restore points
 
 	delays    *delays.Recorder
 	watchdog  *watchdog.Watchdog
@@ -103,9 +103,7 @@ func New(o Options, log Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.ServerName == "" {
-		o.ServerName = id
-	}
+	o.ServerName = cmp.Or(o.ServerName, id)
 	s := &Server{
 		log: log, id: id, memory: memory.New(0, false),
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),

@@ -37,7 +37,7 @@ type session struct {
 	late     bool // the client has passed its last write deadline
 	pinging  pinging
 	request  *request  // of a WebSocket client; nil: nothing in it counts for the login
-	throttle *throttle // nil: no limit of rate
+	throttle *throttle // nil: no rate limit
 	prev     *session
 	next     *session
 }
@@ -48,7 +48,7 @@ type stage struct {
 	ponged       bool // the server has answered a PING since
 	published    bool // since the last PING
 	unsubscribed bool // since the last PING
-	draining     bool // see drain.go
+	draining     bool // the connection has ended, but its throttled input is still published
 	closing      bool
 }
 
@@ -194,8 +194,8 @@ func (c *session) handle(f *codec.Frame) {
 // refuse closes the session because of a protocol error. b is borrowed and begins with
 // the wrong input.
 func (c *session) refuse(err error, b []byte) {
-	var e *codec.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*codec.Error](err)
+	if !ok {
 		c.errorf("%v", err)
 		c.close(ProtocolViolation)
 		return

@@ -93,8 +93,7 @@ func (p *peerCache) stats() *certs.CacheStats {
 	if p.cache == nil {
 		return nil
 	}
-	stats := p.cache.Stats()
-	return &stats
+	return new(p.cache.Stats())
 }
 
 func (p *peerCache) close() {
@@ -237,8 +236,8 @@ func (c *session) handshakeFailed(err error) {
 
 // unverified describes the certificates that were not accepted.
 func unverified(err error) string {
-	var v *tls.CertificateVerificationError
-	if !errors.As(err, &v) || len(v.UnverifiedCertificates) == 0 {
+	v, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	if !ok || len(v.UnverifiedCertificates) == 0 {
 		return ""
 	}
 	var names []string

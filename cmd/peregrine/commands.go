@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -50,10 +51,7 @@ func only(args []string, kind string) (string, error) {
 }
 
 func commandNames() []string {
-	names := []string{"help", "version"}
-	for name := range commands {
-		names = append(names, name)
-	}
+	names := slices.AppendSeq([]string{"help", "version"}, maps.Keys(commands))
 	slices.Sort(names)
 	return names
 }

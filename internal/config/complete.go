@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/fips140"
 	"errors"
 	"fmt"
@@ -77,15 +78,11 @@ func orDuration(v *time.Duration, deft time.Duration) {
 }
 
 func orMode(c *Compression, deft string) {
-	if c.Mode == "" {
-		c.Mode = deft
-	}
+	c.Mode = cmp.Or(c.Mode, deft)
 }
 
 func (o *Options) completeTop() {
-	if o.HTTPHost == "" {
-		o.HTTPHost = o.Host
-	}
+	o.HTTPHost = cmp.Or(o.HTTPHost, o.Host)
 	if a := o.Authorization; a != nil {
 		orDuration(&a.Timeout, authTimeoutFor(o.TLS))
 	}

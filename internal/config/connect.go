@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -173,9 +174,7 @@ func (a *exchange) takeStream(other *exchange, m *Import) error {
 		}
 		to = strings.TrimSuffix(m.Prefix, ".") + "." + from
 	}
-	if to == "" {
-		to = from
-	}
+	to = cmp.Or(to, from)
 	for _, subject := range []string{to, from} {
 		if other.cycle(false, subject, map[string]bool{a.name: true}) {
 			return errCycle

@@ -315,9 +315,7 @@ func (p accessor) named(s Spec) Spec {
 }
 
 func ranged(s Spec, standard string) Spec {
-	if s.Range == "" {
-		s.Range = standard
-	}
+	s.Range = cmp.Or(s.Range, standard)
 	return s
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strings"
@@ -183,10 +184,7 @@ func (b *keyTable) read(r *reader, t *grammar.Table, path string, into any) {
 				r.errorf(v, "%q was removed, because %s; delete the key", name, reason)
 				continue
 			}
-			format := b.unknown
-			if format == "" {
-				format = "unknown field %q"
-			}
+			format := cmp.Or(b.unknown, "unknown field %q")
 			r.errorf(v, format, name)
 			continue
 		}

@@ -10,17 +10,17 @@ import (
 	"peregrine/account"
 )
 
-// passage is a link that notes what it would send.
-type passage struct {
+// fakeLink is a link that notes what it would send.
+type fakeLink struct {
 	mu      sync.Mutex
 	current *Message
 	parts   []string
 	sent    []string
 }
 
-func (*passage) Admits(*Message, *Account, *Subscription) bool { return true }
+func (*fakeLink) Admits(*Message, *Account, *Subscription) bool { return true }
 
-func (p *passage) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
+func (p *fakeLink) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.current != m {
@@ -37,7 +37,7 @@ func (p *passage) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
 	return true
 }
 
-func (p *passage) take() []string {
+func (p *fakeLink) take() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sent := p.sent
@@ -52,7 +52,7 @@ func TestBridge(t *testing.T) {
 	from.Exports = []account.Export{{Subject: "s.>"}}
 	to.Imports = []account.Import{{Account: "A", Subject: "s.>", Prefix: "p"}}
 	h := newHouse(t, from, to)
-	link, d, told := new(passage), h.hub.Dispatchers()[0], make(map[string]int32)
+	link, d, told := new(fakeLink), h.hub.Dispatchers()[0], make(map[string]int32)
 	onLoop := func(f func()) {
 		done := make(chan struct{})
 		d.Loop.Post(func() { f(); close(done) })
@@ -116,7 +116,7 @@ func TestBridgeRepeatsNoTraceEvent(t *testing.T) {
 	to.Imports = []account.Import{{Account: "A", Subject: "s"}}
 	h := newHouse(t, from, to)
 	d, done := h.hub.Dispatchers()[0], make(chan struct{})
-	b := NewBridge(d, h.accounts["B"], new(passage), func(*Account, string, string, int32) {})
+	b := NewBridge(d, h.accounts["B"], new(fakeLink), func(*Account, string, string, int32) {})
 	d.Loop.Post(func() {
 		b.Renew(d, func(set func(string, string, int32)) { set("s", "", 1) })
 		close(done)

@@ -1,6 +1,9 @@
 package system
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // selects reports whether the filter matches a server.
 func (f *filter) selects(i *ServerInfo, cluster string) bool {
@@ -20,10 +23,5 @@ func (f *filter) selects(i *ServerInfo, cluster string) bool {
 
 func hasTag(tags []string, tag string) bool {
 	tag = strings.TrimSpace(tag)
-	for _, t := range tags {
-		if strings.EqualFold(t, tag) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(tags, func(t string) bool { return strings.EqualFold(t, tag) })
 }

@@ -130,14 +130,19 @@ func decode[T ~int | ~uint8](words []string, data []byte, v *T) bool {
 	if len(data) < 2 || data[0] != '"' {
 		return false
 	}
-	word := string(data[1 : len(data)-1])
-	for i, w := range words {
-		if w == word {
-			*v = T(i)
-			return true
-		}
+	i := slices.Index(words, string(data[1:len(data)-1]))
+	if i >= 0 {
+		*v = T(i)
 	}
-	return false
+	return i >= 0
+}
+
+// unmarshal is decode with the usual error.
+func unmarshal[T ~int | ~uint8](words []string, data []byte, v *T) error {
+	if !decode(words, data, v) {
+		return refuse(data)
+	}
+	return nil
 }
 
 func refuse(data []byte) error { return fmt.Errorf("can not unmarshal %q", data) }
@@ -171,12 +176,7 @@ func (v ReplayPolicy) MarshalJSON() ([]byte, error)   { return encode(replayWord
 func (v PriorityPolicy) MarshalJSON() ([]byte, error) { return encode(priorityPolicyWords, v) }
 func (v ConsumerAction) MarshalJSON() ([]byte, error) { return encode(actionWords, v) }
 
-func (v *Retention) UnmarshalJSON(data []byte) error {
-	if !decode(retentionWords, data, v) {
-		return refuse(data)
-	}
-	return nil
-}
+func (v *Retention) UnmarshalJSON(data []byte) error { return unmarshal(retentionWords, data, v) }
 
 // UnmarshalJSON takes the word in any case.
 func (v *Discard) UnmarshalJSON(data []byte) error {
@@ -186,12 +186,7 @@ func (v *Discard) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-func (v *Storage) UnmarshalJSON(data []byte) error {
-	if !decode(storageWords, data, v) {
-		return refuse(data)
-	}
-	return nil
-}
+func (v *Storage) UnmarshalJSON(data []byte) error { return unmarshal(storageWords, data, v) }
 
 func (v *Compression) UnmarshalJSON(data []byte) error {
 	var word string
@@ -209,35 +204,23 @@ func (v *Compression) UnmarshalJSON(data []byte) error {
 func (v *PersistMode) UnmarshalJSON(data []byte) error {
 	if string(data) == `""` {
 		*v = PersistDefault
-	} else if !decode(persistWords, data, v) {
-		return refuse(data)
+		return nil
 	}
-	return nil
+	return unmarshal(persistWords, data, v)
 }
 
 // UnmarshalJSON also takes "undefined", for DeliverAll.
 func (v *DeliverPolicy) UnmarshalJSON(data []byte) error {
 	if string(data) == `"undefined"` {
 		*v = DeliverAll
-	} else if !decode(deliverWords, data, v) {
-		return refuse(data)
+		return nil
 	}
-	return nil
+	return unmarshal(deliverWords, data, v)
 }
 
-func (v *AckPolicy) UnmarshalJSON(data []byte) error {
-	if !decode(ackWords, data, v) {
-		return refuse(data)
-	}
-	return nil
-}
+func (v *AckPolicy) UnmarshalJSON(data []byte) error { return unmarshal(ackWords, data, v) }
 
-func (v *ReplayPolicy) UnmarshalJSON(data []byte) error {
-	if !decode(replayWords, data, v) {
-		return refuse(data)
-	}
-	return nil
-}
+func (v *ReplayPolicy) UnmarshalJSON(data []byte) error { return unmarshal(replayWords, data, v) }
 
 func (v *PriorityPolicy) UnmarshalJSON(data []byte) error {
 	if !decode(priorityPolicyWords, data, v) {

@@ -1,6 +1,10 @@
 package api
 
-import "peregrine/sublist"
+import (
+	"cmp"
+
+	"peregrine/sublist"
+)
 
 // Sizes of a snapshot, in bytes.
 const (
@@ -17,12 +21,8 @@ func (r *StreamSnapshotRequest) Check() *Error {
 	if !sublist.IsValidPublishSubject(r.DeliverSubject) || IsReserved(r.DeliverSubject) {
 		return ErrSnapshotDeliverSubjectInvalid.Err()
 	}
-	if r.ChunkSize == 0 {
-		r.ChunkSize = snapshotChunk
-	}
-	if r.WindowSize == 0 {
-		r.WindowSize = snapshotWindow
-	}
+	r.ChunkSize = cmp.Or(r.ChunkSize, snapshotChunk)
+	r.WindowSize = cmp.Or(r.WindowSize, snapshotWindow)
 	r.ChunkSize = min(max(r.ChunkSize, snapshotChunkMin), snapshotChunkMax)
 	r.WindowSize = max(min(max(r.WindowSize, snapshotWindowMin), snapshotWindowMax), r.ChunkSize)
 	return nil

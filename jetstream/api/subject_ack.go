@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"strconv"
 
@@ -54,9 +55,7 @@ func AppendFlowControlPrefix(dst []byte, domain, hash, stream, consumer string) 
 
 func appendConsumerPrefix(dst []byte, domain, hash, stream, consumer string) []byte {
 	if hash != "" {
-		if domain == "" {
-			domain = "_"
-		}
+		domain = cmp.Or(domain, "_")
 		dst = append(append(append(append(dst, domain...), '.'), hash...), '.')
 	}
 	return append(append(append(append(dst, stream...), '.'), consumer...), '.')

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/tar"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -126,9 +127,7 @@ func (r *Reader) record(m *store.Message) (found bool, err error) {
 		return false, nil
 	}
 	r.last = h.Seq
-	if r.old.first == 0 {
-		r.old.first = h.Seq
-	}
+	r.old.first = cmp.Or(r.old.first, h.Seq)
 	if !h.Message(r.buf, m) {
 		return false, broken("a record contradicts itself", nil)
 	}

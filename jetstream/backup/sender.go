@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"time"
@@ -42,9 +43,7 @@ type Sender struct {
 // subjects, with a dot at its end; the rest of a reply subject identifies the chunk.
 func NewSender(r *api.StreamSnapshotRequest, prefix string, listening bool, now int64) *Sender {
 	clamp := func(n, own, most int) int {
-		if n == 0 {
-			n = own
-		}
+		n = cmp.Or(n, own)
 		return min(max(n, sizeLeast), most)
 	}
 	s := &Sender{size: clamp(r.ChunkSize, chunkDefault, chunkMost), prefix: prefix, listening: listening, since: now, index: 1}

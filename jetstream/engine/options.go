@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -114,9 +115,7 @@ func (o Options) withDefaults() Options {
 	if o.Workers <= 0 {
 		o.Workers = 16
 	}
-	if o.ScrubRate == 0 {
-		o.ScrubRate = 4 << 20
-	}
+	o.ScrubRate = cmp.Or(o.ScrubRate, 4<<20)
 	if o.ScrubRest <= 0 {
 		o.ScrubRest = time.Hour
 	}

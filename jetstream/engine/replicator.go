@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"peregrine/internal/vfs"
@@ -144,12 +145,7 @@ func (r *replicator) due() bool {
 	if len(r.unplaced) > 0 && !s.writer.full() && s.failed == nil && !r.lingers() && !s.writer.early.waits {
 		return true
 	}
-	for _, g := range r.dirty {
-		if g.due() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.dirty, (*Group).due)
 }
 
 // place records the positions of the groups' records in a batch that the log has just taken. handed is

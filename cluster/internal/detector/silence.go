@@ -1,6 +1,9 @@
 package detector
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Strikes need a peer that answers. This file has the verdicts about one that does not. The more a step loses, the later it comes:
 //
@@ -87,9 +90,7 @@ type Failover struct {
 // OtherAnswers reports that a server has answered which could take the link over. It returns whether the link must end. The whole
 // network may have been down until the first answer, so I3 applies.
 func (f *Failover) OtherAnswers(silence time.Duration, sameAddress bool) (ends bool) {
-	if f.first == 0 {
-		f.first = silence
-	}
+	f.first = cmp.Or(f.first, silence)
 	limit := failoverTime
 	if sameAddress {
 		limit = movedTime

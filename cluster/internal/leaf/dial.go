@@ -110,9 +110,7 @@ func (r *Remote) tlsFor(d *dialAttempt) *loop.TLS {
 	if r.TLS != nil {
 		config = r.TLS.Clone()
 	}
-	if config.ServerName == "" {
-		config.ServerName = d.name
-	}
+	config.ServerName = cmp.Or(config.ServerName, d.name)
 	return &loop.TLS{Config: config, Client: true, Timeout: cmp.Or(r.TLSTimeout, r.FirstInfoTimeout)}
 }
 

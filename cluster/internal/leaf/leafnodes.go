@@ -1,6 +1,7 @@
 package leaf
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
@@ -134,7 +135,7 @@ type Nodes struct {
 	others   leafURLs             // of the other servers of this cluster
 	siblings []string             // see siblings.go; replaced as a whole
 
-	refusals map[refusalKey]refusal // see noteRefusal
+	refusals map[refusalKey]refusal // the message sizes at which other servers have closed a link
 }
 
 // leafURLs are addresses for leaf nodes, "host:port", sorted.
@@ -331,9 +332,7 @@ func (n *Nodes) info() Info {
 func (n *Nodes) cluster() string { return n.o().Cluster() }
 
 func (n *Nodes) account(name string) *delivery.Account {
-	if name == "" {
-		name = account.Global
-	}
+	name = cmp.Or(name, account.Global)
 	return n.registry.Config.Account(name)
 }
 

@@ -1,10 +1,7 @@
 package leaf
 
 import (
-	"encoding/json"
-
 	"peregrine/cluster/internal/wire"
-	"peregrine/codec"
 	"peregrine/internal/seams/peers"
 )
 
@@ -79,11 +76,7 @@ type LeafLogin struct {
 }
 
 func (c *Connect) line() []byte {
-	b, err := json.Marshal(c)
-	if err != nil {
-		panic("cluster: " + err.Error())
-	}
-	return codec.AppendConnect(make([]byte, 0, len(b)+16), b)
+	return wire.ConnectLine(c)
 }
 
 // protoLeaf is the protocol level that leaf nodes send.

@@ -54,13 +54,13 @@ type Link struct {
 	spec         *detector.Spec // of a route that the detector watches; set before its bundle forms
 	tracked      *detector.Conn // nil: the connection is not watched; owned by the loop
 	condemned    atomic.Bool
-	unresponsive atomic.Bool // see Forwarder.Unresponsive
+	unresponsive atomic.Bool // queue groups should prefer other members
 
 	// For a gateway or leaf link. Owned by the loop.
 	checks     *checks    // nil: the link has only the regular pings
-	inquiryKey string     // see OfferInquiries
+	inquiryKey string     // the login for a second connection that checks this link
 	inquiry    *Inquiry   // nil: none runs
-	moved      loop.Timer // see LeafMoved
+	moved      loop.Timer // started when another server announces the leaf node
 
 	// Owned by the loop.
 	parser          codec.LinkParser
@@ -69,7 +69,7 @@ type Link struct {
 	long            longLine
 	ping            pingState
 	flush           flushState
-	resume          loop.Timer        // see resumeReaders
+	resume          loop.Timer        // resumes readers after a route was replaced
 	relay           *relayEnd         // nil: the link carries no packets
 	bundle          *Bundle           // in which this is the control connection or a data connection; nil: none
 	index           int               // of a data connection in its bundle
@@ -362,7 +362,7 @@ func (l *Link) armPing(after time.Duration) {
 	})
 }
 
-// pingDue sends the next PING, or ends a stale link. dataMoves is set if a data connection has lately carried bytes.
+// pingDue sends the next PING, or ends a stale link. dataMoves is set if a data connection has recently carried bytes.
 func (l *Link) pingDue(dataMoves bool) {
 	p := &l.ping
 	if l.closing {
@@ -414,8 +414,8 @@ func (l *Link) Refuse(why Reason, text string) {
 
 // parseFailed ends the link because of a wrong line.
 func (l *Link) parseFailed(err error) {
-	var e *codec.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*codec.Error](err)
+	if !ok {
 		l.Close(ReadError)
 		return
 	}

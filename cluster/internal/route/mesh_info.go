@@ -92,12 +92,7 @@ func (m *Mesh) Has(name string) bool {
 
 // ids returns the connections in order.
 func (m *Mesh) ids() []link.ID {
-	all := make([]link.ID, 0, len(m.links))
-	for id := range m.links {
-		all = append(all, id)
-	}
-	slices.Sort(all)
-	return all
+	return slices.Sorted(maps.Keys(m.links))
 }
 
 // poolMax bounds the pool that another server may ask for. An address has no more ports to dial from.

@@ -23,12 +23,17 @@ type ServerInfo struct {
 }
 
 // InfoLine returns an INFO line. v consists of fields that JSON can always represent.
-func InfoLine(v any) []byte {
+func InfoLine(v any) []byte { return jsonLine(codec.AppendInfo, v) }
+
+// ConnectLine is InfoLine for a CONNECT.
+func ConnectLine(v any) []byte { return jsonLine(codec.AppendConnect, v) }
+
+func jsonLine(frame func(dst, body []byte) []byte, v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic("cluster: " + err.Error())
 	}
-	return codec.AppendInfo(make([]byte, 0, len(b)+16), b)
+	return frame(make([]byte, 0, len(b)+16), b)
 }
 
 // ProtoTracing is the protocol level of servers that trace messages for each other.

@@ -1,11 +1,5 @@
 package wire
 
-import (
-	"encoding/json"
-
-	"peregrine/codec"
-)
-
 // RouteInfo is the JSON of an INFO line between the servers of a cluster.
 type RouteInfo struct {
 	ServerInfo
@@ -80,14 +74,10 @@ type Connect struct {
 	Gateway     string `json:"gateway,omitempty"`
 	Lang        string `json:"lang,omitempty"`
 
-	LeafOriginUnnamed bool `json:"ln,omitempty"` // see RouteInfo
+	LeafOriginUnnamed bool `json:"ln,omitempty"` // the sender accepts the origin "_" for leaf nodes without a cluster name
 }
 
 // Line returns the CONNECT line.
 func (c *Connect) Line() []byte {
-	b, err := json.Marshal(c)
-	if err != nil {
-		panic("cluster: " + err.Error())
-	}
-	return codec.AppendConnect(make([]byte, 0, len(b)+16), b)
+	return ConnectLine(c)
 }

@@ -81,13 +81,5 @@ func (o oneToOne) run(r *run) error {
 	p := &publisher{r: r, c: pub, flow: f, copies: 1, mute: true,
 		block: newBlock(o.subject, "", accountsPayload, blockBytes, max(1, r.Window/delivery/4))}
 	r.write(p.publish)
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, f)
-	if err != nil {
-		return err
-	}
-	r.record(seen, float64(seen.total()), delivery)
-	return r.settle(f)
+	return r.measureRate(f, delivery)
 }

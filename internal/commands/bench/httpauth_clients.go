@@ -137,10 +137,7 @@ func (h httpPublishers) load(r *run, address string, request []byte) (span, erro
 			return err
 		})
 	}
-	if err := r.pause(r.Warmup); err != nil {
-		return span{}, err
-	}
-	return r.measure(r.Duration, done)
+	return r.measureWarm(done)
 }
 
 // idleEvents is idle for subscribers of server-sent events.

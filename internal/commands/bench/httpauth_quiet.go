@@ -125,7 +125,7 @@ func (r *run) connectAll(logins []login, leave bool) (err error) {
 	return nil
 }
 
-// heldFlood measures a publisher that has a limit of rate.
+// heldFlood measures a publisher that has a rate limit.
 func heldFlood(r *run) error {
 	got := r.newFlow(1)
 	flood := func() error {

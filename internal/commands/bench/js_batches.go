@@ -37,10 +37,7 @@ func (s batching) run(r *run) error {
 	if err := r.deal().watch(c, b); err != nil {
 		return err
 	}
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, b.flow)
+	seen, err := r.measureWarm(b.flow)
 	if err != nil {
 		return err
 	}

@@ -155,7 +155,7 @@ type storer struct {
 	ring    []byte // prepared messages, one behind the other
 	tokens  int    // where the last part of the reply subject is in a message
 	names   int    // where the last part of the subject is, if it is a number; else 0
-	numbers uint64 // see contents
+	numbers uint64 // the subjects repeat after so many; 0: never
 	ids     int    // where the number in the message ID is; 0: none
 	stamps  int    // where the payload is
 	slots   int    // messages in ring

@@ -84,6 +84,24 @@ func (r *run) measure(d time.Duration, flows ...*flow) (span, error) {
 	return r.withPrivatePeak(func() error { return r.observe(d, flows) }, flows...)
 }
 
+// measureWarm measures flows after the warm-up.
+func (r *run) measureWarm(flows ...*flow) (span, error) {
+	if err := r.pause(r.Warmup); err != nil {
+		return span{}, err
+	}
+	return r.measure(r.Duration, flows...)
+}
+
+// measureRate records the rate of a load that has begun, and waits for its end.
+func (r *run) measureRate(f *flow, frameBytes int) error {
+	seen, err := r.measureWarm(f)
+	if err != nil {
+		return err
+	}
+	r.record(seen, float64(seen.total()), frameBytes)
+	return r.settle(f)
+}
+
 // withPrivatePeak is across, and also samples the server's private memory, of which the kernel keeps no peak.
 func (r *run) withPrivatePeak(work func() error, flows ...*flow) (span, error) {
 	if r.target.PID != 0 {

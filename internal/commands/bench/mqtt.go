@@ -82,10 +82,7 @@ func (m mqttFlood) run(r *run) error {
 		readers.Wait()
 	}()
 	r.write(func() error { return m.publish(r, pub, delivered, acknowledged) })
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, delivered)
+	seen, err := r.measureWarm(delivered)
 	if err != nil {
 		return err
 	}

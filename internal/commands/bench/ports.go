@@ -16,7 +16,7 @@ var givenPorts struct {
 	last [16]int
 }
 
-// freePort returns a loopback port that nobody listens on, and that it has not returned lately. The port is below the range from
+// freePort returns a loopback port that nobody listens on, and that it has not returned recently. The port is below the range from
 // which the system assigns ports, so no other socket gets it by chance before the server listens.
 func freePort() (int, error) {
 	givenPorts.mu.Lock()

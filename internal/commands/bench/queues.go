@@ -40,7 +40,7 @@ var queueScenarios = []*Scenario{
 		takes: 4 * time.Second, replicas: true,
 		Doc: "Each of these keys also has a deferred message. From SIGKILL to the next delivery.", run: keysFailOver},
 	{Name: "queue-letters", Title: "100,000 dead letters and their redrive", Main: "of_plain", Group: groupQueues, takes: 6 * time.Second,
-		Doc: "16 workers send term for each message. Then all letters return, and are acknowledged. " +
+		Doc: "16 workers send term for each message. Then all dead letters return, and are acknowledged. " +
 			"The slower step against plain pull with acks.", run: lettersAndBack},
 	{Name: "queue-strong", Title: "three replicas: strong gets, 16 clients", Main: "of_plain", Group: groupQueues, takes: 6 * time.Second,
 		replicas: true,
@@ -195,7 +195,7 @@ func lettersAndBack(r *run) error {
 		})
 		q.check(err)
 		if info, err := target.Info(q.ctx); err != nil || info.State.Msgs != 0 || info.State.LastSeq != uint64(n) {
-			return errors.Join(err, fmt.Errorf("the target has not had %d letters: %+v", n, info))
+			return errors.Join(err, fmt.Errorf("the target has not had %d dead letters: %+v", n, info))
 		}
 		q.compare(whole, plain, n)
 		r.values["whole_of_plain"] = r.values["of_plain"]

@@ -178,7 +178,7 @@ func (q *queue) await(done <-chan struct{}, progress *atomic.Int64) error {
 	return fmt.Errorf("%w: the workers have got %d messages", errSilent, progress.Load())
 }
 
-// redrive repeats the request until n letters have returned. It may run on any goroutine.
+// redrive repeats the request until n dead letters have returned. It may run on any goroutine.
 func (q *queue) redrive(consumer string, n int) {
 	for n > 0 && q.ctx.Err() == nil {
 		var answer struct {

@@ -64,7 +64,7 @@ type ScenarioReport struct {
 	Sync    string               `json:"sync"`           // data that was on disk before an acknowledgement
 	Note    string               `json:"note,omitempty"` // placement on CPUs, or the file system
 	Order   string               `json:"order,omitempty"`
-	Dropped int                  `json:"dropped_pairs,omitempty"` // see Comparison
+	Dropped int                  `json:"dropped_pairs,omitempty"`
 	A       map[string][]float64 `json:"a,omitempty"`
 	B       map[string][]float64 `json:"b,omitempty"`
 	Ratio   map[string]Spread    `json:"ratio,omitempty"` // A/B, or A-B for differences

@@ -8,6 +8,7 @@ import (
 	"net"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -153,12 +154,8 @@ func (r *run) explain(err error) error {
 
 // lost reports whether err means the end of a connection.
 func lost(err error) bool {
-	for _, e := range []error{errClosed, errUnreachable, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, machine.ErrReset, machine.ErrBrokenPipe} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	lost := []error{errClosed, errUnreachable, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, machine.ErrReset, machine.ErrBrokenPipe}
+	return slices.ContainsFunc(lost, func(e error) bool { return errors.Is(err, e) })
 }
 
 // fail ends the run with err, unless the run has failed before.

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,9 +69,7 @@ func scalingScenarios(machine int) (all []*Scenario) {
 			s.Title = s.Title + ", " + title
 			s.Group = groupCores
 			s.AtLeast = 2 * time.Second
-			if s.Main == "" {
-				s.Main = "msgs_per_s"
-			}
+			s.Main = cmp.Or(s.Main, "msgs_per_s")
 			all = append(all, &s)
 			return &s
 		}

@@ -71,7 +71,7 @@ func (w crowd) run(r *run) error {
 	for i, c := range publishers {
 		r.write(func() error { return w.publish(r, c, i, payload, f) })
 	}
-	return r.measureCrowd(f)
+	return r.measureRate(f, 0)
 }
 
 // spreadClients connects n clients, to the servers of a cluster in turn from the one with the index first.
@@ -88,19 +88,6 @@ func (r *run) spreadClients(n, first int) (all []*client, err error) {
 		all = append(all, c)
 	}
 	return all, nil
-}
-
-// measureCrowd measures a load that has begun, and waits for its end.
-func (r *run) measureCrowd(f *flow) error {
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, f)
-	if err != nil {
-		return err
-	}
-	r.record(seen, float64(seen.total()), 0)
-	return r.settle(f)
 }
 
 // publish is the work of one publisher. f counts deliveries, or acknowledgements if there are no consumers.
@@ -205,5 +192,5 @@ func (w crowdOfReaders) run(r *run) error {
 			return nil
 		})
 	}
-	return r.measureCrowd(f)
+	return r.measureRate(f, 0)
 }

@@ -42,10 +42,7 @@ func (s shape) run(r *run) error {
 		}
 		flows = append(flows, f)
 	}
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, flows...)
+	seen, err := r.measureWarm(flows...)
 	if err != nil {
 		return err
 	}

@@ -33,15 +33,7 @@ func (t trickle) run(r *run) error {
 		}
 	}
 	r.write(func() error { return t.publish(r, f, clients) })
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, f)
-	if err != nil {
-		return err
-	}
-	r.record(seen, float64(seen.total()), 0)
-	return r.settle(f)
+	return r.measureRate(f, 0)
 }
 
 func (t trickle) subject(r *run, i int) string {

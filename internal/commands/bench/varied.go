@@ -51,15 +51,7 @@ func (r *run) repeat(c *conn, blocks []*block, f *flow) error {
 		}
 		return nil
 	})
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, f)
-	if err != nil {
-		return err
-	}
-	r.record(seen, float64(seen.total()), 0)
-	return r.settle(f)
+	return r.measureRate(f, 0)
 }
 
 func (v varied) blocks(rnd *rand.Rand, scope string) []*block {

@@ -26,7 +26,7 @@ type wildcards struct {
 	conns   int // connections with the subscriptions
 	subject int // number of different published subjects
 	payload int
-	scope   string // see Target
+	scope   string // makes the subjects of this run unique
 }
 
 // wildSet holds the generated subscriptions and messages. They are the same for
@@ -169,10 +169,7 @@ func (w wildcards) run(r *run) error {
 		}
 		return nil
 	})
-	if err := r.pause(r.Warmup); err != nil {
-		return err
-	}
-	seen, err := r.measure(r.Duration, f)
+	seen, err := r.measureWarm(f)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -64,10 +65,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serveFile lets a browser keep a file, but makes it ask whether a new version has changed the file.
 func serveFile(w http.ResponseWriter, r *http.Request) {
-	name := r.URL.Path
-	if name == "" {
-		name = "index.html"
-	}
+	name := cmp.Or(r.URL.Path, "index.html")
 	content, err := web.ReadFile("web/" + name)
 	if err != nil {
 		http.NotFound(w, r)

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
 	"peregrine/codec"
@@ -91,12 +92,7 @@ func (q *request) passes(m *message.Message, err error) bool {
 		return false
 	}
 	err = apiError(m.Payload)
-	for _, code := range passingCodes {
-		if errors.Is(err, code) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(passingCodes[:], func(code api.Code) bool { return errors.Is(err, code) })
 }
 
 // unserved reports whether m is the status "no responders". A former leader answers so.

@@ -113,9 +113,7 @@ func (wr *writer) sendNext() {
 
 // nextBatch returns the number of writes for the next batch. The first ones are not lost.
 func (wr *writer) nextBatch() (n int) {
-	if wr.limit == 0 {
-		wr.limit = batchWrites
-	}
+	wr.limit = cmp.Or(wr.limit, batchWrites)
 	for size := 0; n < len(wr.queue) && size < batchBytes; {
 		end, lost := wr.unitEnd(n)
 		if lost || wr.queue[end-1].early() || (n > 0 && end > wr.limit) {

@@ -114,7 +114,7 @@ func (alone) create(a *Account, r *Request, cfg *api.StreamConfig) {
 
 // UpdateStream answers STREAM.UPDATE.
 func UpdateStream(a *Account, r *Request) {
-	if !a.mayChange(r) || a.m.answerRepeated(r, answerUpdated) || !a.completeMetadata(r, false) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, (*Request).finishUpdate) || !a.completeMetadata(r, false) {
 		return
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))

@@ -83,7 +83,7 @@ func (c clustered) update(a *Account, r *Request, cfg *api.StreamConfig) {
 	a.reserve(cfg, assigned.Created, "")
 	c.node.Update(assigned.ID, cfg, r.Number, func(info *api.StreamInfo, err *api.Error) {
 		if !c.passOn(r, err) {
-			answerUpdated(r, info, err)
+			r.finishUpdate(info, err)
 			c.refuseStale(s, err)
 		}
 		c.end(s, r)

@@ -32,11 +32,3 @@ func (m *Controller) passOn(r *Request, err *api.Error) bool {
 }
 
 func answerDeleted(r *Request, _ *api.StreamInfo, err *api.Error) { r.finish(err) }
-
-func answerUpdated(r *Request, info *api.StreamInfo, err *api.Error) {
-	if err != nil {
-		r.Fail(err)
-	} else {
-		r.Answer(&api.StreamUpdateResponse{Response: r.Response(), StreamInfo: info})
-	}
-}

@@ -1,6 +1,7 @@
 package queues
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -175,9 +176,7 @@ func starsOf(filter string) (stars []int) {
 func keyLimit(e api.SubjectLimit) (l consumer.KeyLimit, reason string) {
 	l.Filter = e.FilterSubject
 	l.Max = e.MaxAckPending
-	if l.Filter == "" {
-		l.Filter = ">"
-	}
+	l.Filter = cmp.Or(l.Filter, ">")
 	switch {
 	case !sublist.IsValidSubject(l.Filter):
 		return l, "is not a valid subject"
