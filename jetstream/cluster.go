@@ -50,7 +50,7 @@ type member struct {
 	started        time.Time
 	cache          reportCache
 	routes         routeCheck
-	busy           atomic.Bool // see slowness.Detector.Busy
+	busy           atomic.Bool // the server has been short of CPU in the last seconds
 	rememberFailed atomic.Bool // the last call of rememberPeers has failed
 }
 

@@ -11,7 +11,7 @@ import (
 // reportedPosition limits the end of the commit log that the peers hear. They refuse a directory whose log is shorter than they
 // remember, but each start appends to the log. So the position stands still, across restarts, until a peer has accepted it.
 type reportedPosition struct {
-	opened   uint64      // see bootstrap.Identity.Unchecked
+	opened   uint64      // the end of the commit log at the first start that no peer has accepted, or 0
 	accepted atomic.Bool // a peer has been up in this run
 	released atomic.Bool // the stored identity has no unchecked position, so the next start reports its real one
 }

@@ -27,8 +27,8 @@ func (js *JetStream) Survey() *survey.JetStream {
 		APILevel: api.APILevel, APIRequests: calls.Total, APIErrors: calls.Errors, Log: js.engine.Log().Survey(),
 		LostMessages: js.env.Losses.Messages.Load(), Rescues: js.env.Losses.Rescues.Load(),
 		DamagedFiles: js.env.Losses.DamagedFiles.Load(), ReadErrors: js.engine.ReadErrors(),
-		StoredLetters: js.env.Losses.StoredLetters.Load(), LostLetters: js.env.Losses.LostLetters.Load(),
-		DiscardedLetters: js.env.Losses.Letters.Load(), MissedCopies: js.env.Losses.MissedCopies.Load(),
+		StoredDeadLetters: js.env.Losses.StoredDeadLetters.Load(), LostDeadLetters: js.env.Losses.LostDeadLetters.Load(),
+		DiscardedDeadLetters: js.env.Losses.DeadLetters.Load(), MissedCopies: js.env.Losses.MissedCopies.Load(),
 		DroppedMessages: js.env.Drops.Total.Load(),
 		Backup:          js.uploader.Survey(),
 	}

@@ -56,7 +56,7 @@ type chunkStore struct {
 	agedAt int64 // loop time of the last call of age
 }
 
-// age lets a loop keep no more than it has needed lately. A busy one takes its chunks back from the pools.
+// age lets a loop keep no more than it has needed recently. A busy one takes its chunks back from the pools.
 func (s *chunkStore) age(l *Loop) {
 	s.agedAt = l.turnAt
 	for class, list := range s.free {

@@ -20,7 +20,7 @@ const (
 	itemWait                   // producer waits until conn has drained
 	itemResume                 // conn, a producer, may be read again
 	itemCall
-	itemTask // see PostTask
+	itemTask // a function that takes long, and may run in a later turn
 )
 
 // item is one task for the receiving loop.

@@ -41,7 +41,7 @@ type outboundLimit struct {
 	nobody    memory.Account // of connections without an account
 
 	max        int64        // 0: no limit
-	room       func() int64 // see Config.OutboundRoom
+	room       func() int64 // a lower bound than OutboundMax while others need the memory
 	nearlyFull *atomic.Bool // machine.NearlyFull
 	shedding   atomic.Bool
 	tidying    atomic.Bool

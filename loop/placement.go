@@ -37,7 +37,7 @@ func (o *occupancy) measure(now, busy int64) {
 	o.busy = busy
 }
 
-// cost returns the weighted number of connections with a further one. A loop that has not measured lately is idle.
+// cost returns the weighted number of connections with a further one. A loop that has not measured recently is idle.
 func (o *occupancy) cost(now int64) int64 {
 	n := o.conns.Load() + 1
 	if now-o.at.Load() > 2*int64(loadWindow) {

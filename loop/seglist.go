@@ -14,7 +14,7 @@ func (q *Queue) takeList(l *Loop) {
 		l.segSpare = l.segSpare[:n-1]
 		l.segRoom -= cap(q.segs)
 	} else {
-		l.segGrown++ // see grow
+		l.segGrown++ // lists of different sizes do not all grow in the same turn
 		q.setList(l, make([]seg, 0, 8+l.segGrown%8))
 	}
 }

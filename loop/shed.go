@@ -99,16 +99,16 @@ func (g *Group) closeAll(victims []queueSize, reason error) {
 
 // queues describes the connections whose sockets are full. Sizes are in bytes.
 type queues struct {
-	further  bool  // see shedRound
+	further  bool  // the previous round has closed something
 	spared   int64 // memory up to which a hard limit closes no reader that takes bytes, for instance of one large response
 	begun    time.Time
-	critical bool // see outboundLimit.critical
+	critical bool // far above a hard limit, so queues are compared by their share of the memory
 
 	links, others         []queueSize // links are those whose other end takes bytes
 	linkBytes, otherBytes int64       // linkBytes includes Bounded connections
 	pinned                int64       // upper bound of the memory that the queues of others keep in use
 
-	inputs     []queueSize // see kept_input.go
+	inputs     []queueSize // the input that connections keep
 	inputBytes int64
 }
 

@@ -86,7 +86,7 @@ func peerState(fd int) PeerState {
 	return PeerThere
 }
 
-// transmits reports whether a TCP socket has bytes that wait for the line, and has sent others lately without a timeout.
+// transmits reports whether a TCP socket has bytes that wait for the line, and has sent others recently without a timeout.
 func transmits(fd int, within time.Duration) bool {
 	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	return err == nil && info.Notsent_bytes > 0 && info.Retransmits == 0 && time.Duration(info.Last_data_sent)*time.Millisecond < within

@@ -39,7 +39,7 @@ func (l *Loop) chunkFor(q *Queue, n int) *chunk {
 	if (q.class == 0 && n <= chunkSizes[0]) || !l.frugal(q.conn) {
 		return l.chunks.getSized(n, int(q.class))
 	}
-	q.look = 0 // see overruns
+	q.look = 0 // the next message checks the limits again
 	if size := max(n, q.bytes/4, chunkSizes[0]); size < chunkMax/2 {
 		return l.chunks.getSized(size, chunkClasses)
 	}

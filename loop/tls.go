@@ -81,7 +81,7 @@ type secure struct {
 	end    error // how the socket's input ended, if it ended during the handshake
 
 	rest *Timer // fires when doze must check again whether the peer is silent; nil until it is needed
-	kept int    // see countInput
+	kept int    // bytes of input that TLS and frames keep; counted only under a hard limit
 	said int    // number of reads since the last check
 }
 

@@ -2,7 +2,7 @@ package server
 
 import "peregrine/internal/seams/survey"
 
-// ClientAccess returns the counters of the HTTP API, of tokens and of limits of rate. Any goroutine may call it.
+// ClientAccess returns the counters of the HTTP API, of tokens and of rate limits. Any goroutine may call it.
 func (s *Server) ClientAccess() survey.ClientAccess {
 	o := s.options()
 	d := survey.ClientAccess{

@@ -111,7 +111,7 @@ func (c adaptedSession) Pause() time.Duration {
 // drainTimeMax bounds the time for which a stop waits for sessions that drain.
 const drainTimeMax = 3 * time.Second
 
-// finish publishes the waiting messages of slowed clients without a limit of rate. A stop calls it while streams and links still work.
+// finish publishes the waiting messages of slowed clients without a rate limit. A stop calls it while streams and links still work.
 func (d *drains) finish(s *Server) {
 	if len(s.options().RateLimits) == 0 && d.open.Load() == 0 {
 		return

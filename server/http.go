@@ -26,7 +26,7 @@ type HTTPOptions struct {
 	Host           string      `option:"peregrine.http_api.host"`
 	Port           int         `option:"peregrine.http_api.port"` // -1 is any free one
 	AllowedOrigins []string    `option:"peregrine.http_api.allowed_origins"`
-	AllowedHosts   []string    `option:"peregrine.http_api.allowed_hosts"` // see rebinding.Allows
+	AllowedHosts   []string    `option:"peregrine.http_api.allowed_hosts"` // the only accepted values of the Host header, if set
 	PassHeaders    []string    `option:"peregrine.http_api.pass_headers"`
 	TLS            *TLSOptions // nil is without
 
@@ -265,7 +265,7 @@ func (c *listenerTLS) verifyAgain(state *tls.ConnectionState) error {
 type httpPipe struct {
 	net.Conn
 	tls    *tls.ConnectionState // of the HTTP connection; nil: without TLS
-	shared bool                 // see httpapi.Login
+	shared bool                 // serves several requests, so it refuses messages beyond its rate
 
 	verified *listenerTLS // the settings that have checked the certificate
 	refusal  error        // the result of that check

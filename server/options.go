@@ -65,7 +65,7 @@ type Options struct {
 	// OutboundLimit is the memory in bytes for output that waits for all clients
 	// together; 0 is half of the process's memory limit, negative no limit.
 	OutboundLimit int64  `option:"peregrine.outbound_limit"`
-	NoBusyPoll    bool   `option:"peregrine.no_busy_poll"` // see loop.Config.NoPolling
+	NoBusyPoll    bool   `option:"peregrine.no_busy_poll"` // idle loops sleep at once
 	Engine        string // name of the engine, for messages
 	// BusyPoll is the time for which loops poll before they sleep, see loop.Config.BusyPoll.
 	BusyPoll time.Duration `option:"peregrine.busy_poll"`

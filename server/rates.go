@@ -11,7 +11,7 @@ import (
 	"peregrine/loop"
 )
 
-// throttle is the state of a session that has limits of rate. The loop owns it.
+// throttle is the state of a session that has rate limits. The loop owns it.
 type throttle struct {
 	share    ratelimit.Share
 	client   string     // the client id with which the share was joined
@@ -34,7 +34,7 @@ func (t *throttle) hasSlowed() bool { return t != nil && t.pauses > 0 }
 func (t *throttle) notePause(c *session) {
 	if t.pauses == 0 {
 		c.w.srv.slowedClients.Add(1)
-		c.noticef("Client is over its limit of rate and is slowed down")
+		c.noticef("Client is over its rate limit and is slowed down")
 	}
 	t.pauses, t.pausedAt = t.pauses+1, c.w.Loop.Now()
 }
@@ -136,7 +136,7 @@ func (t *throttle) withinRate(c *session, size int) bool {
 	return true
 }
 
-// admitRate applies the limits of rate to a publish. It returns false if the message is refused.
+// admitRate applies the rate limits to a publish. It returns false if the message is refused.
 func (c *session) admitRate(f *codec.Frame) bool {
 	if p := c.pipe(); p != nil && p.shared {
 		return c.throttle.withinRate(c, f.Size)

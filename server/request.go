@@ -12,7 +12,7 @@ type request struct {
 	jwt, user, pass, token string              // cookies that stand for what a CONNECT leaves out
 	headers                map[string][]string // for auth callout services; nil: none
 	http                   *httpPipe           // nil unless the session belongs to the HTTP API
-	ignored                string              // see websocket.Peer.Ignored
+	ignored                string              // for the log: why the cookies of a foreign page do not count
 }
 
 // readRequest returns nil if nothing in the request counts.

@@ -32,7 +32,7 @@ func (c *cache) fetch(l *list, n int, subject func(i int) []byte) {
 		sum += c.lines[i].seen
 		if longest > keySize && c.sources[i/sourcesEach] != nil {
 			text := &c.source(i).text
-			sum += uint64(text[24] + text[inlineText-9]) // see hasMiddle
+			sum += uint64(text[24] + text[inlineText-9]) // the bytes that hasMiddle will compare
 		}
 	}
 	c.fetched = sum // otherwise the compiler would drop the reads

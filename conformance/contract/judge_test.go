@@ -57,7 +57,7 @@ func summary(violations []violation) string {
 type judgement struct {
 	*round
 	known      deviations
-	sent       map[topics][][]int32 // see sentOn
+	sent       map[topics][][]int32 // the numbers of the messages, by publisher
 	byGroup    map[*group][][]int32 // the numbers that the members have received, by publisher
 	violations []violation
 }

@@ -107,7 +107,7 @@ type network struct {
 	ports        []ports
 	visited      []place // the places of the visitors
 	tls          *tls.Config
-	closedBefore int // see linkBroke
+	closedBefore int // the links that had closed at the start
 }
 
 type ports struct{ route, gateway, leaf, web string }

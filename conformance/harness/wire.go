@@ -28,7 +28,7 @@ type Wire struct {
 type wireEnds struct {
 	near, far net.Conn
 	dead      atomic.Bool
-	halfOpen  atomic.Bool // see Wire.CloseNear
+	halfOpen  atomic.Bool // closed only at the end that has dialled
 }
 
 func (e *wireEnds) close() {

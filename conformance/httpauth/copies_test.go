@@ -157,7 +157,7 @@ var copyWays = []struct {
 	{"a dead letter that outlives sender_info", "$DLQ.S.C.", func(x *shop) string {
 		x.send("secret.a")
 		harness.Reload(x.t, x.Server, `, sender_info: [ { account: SHOP, subjects: ["secret.>"] } ]`, "")
-		// Another server imports the letter, and does not know where it comes from.
+		// Another server imports the dead letter, and does not know where it comes from.
 		edge := start(x.t, onlyAPI+fmt.Sprintf(`accounts {
 				SHOP { exports: [ { stream: "$DLQ.>" } ] }
 				BILLING { users: [ { user: bob, password: p } ], imports: [ { stream { account: SHOP, subject: "$DLQ.>" } } ] } }

@@ -40,7 +40,7 @@ func slowedClient(s *site, address, subject string, options ...nats.Option) (nc 
 // awaitSlowed returns when the server slows a client of an address, and all bytes of that client have arrived. While the server
 // does not read, its kernel delays acknowledgements, and the rest of a burst stays in the client's socket.
 func awaitSlowed(s *site, address string) {
-	s.Await("Client is over its limit of rate")
+	s.Await("Client is over its rate limit")
 	port := fmt.Sprintf(":%04X", harness.Value(strconv.Atoi(address[strings.LastIndex(address, ":")+1:])))
 	harness.Poll(s.t, "empty send queues", func() bool {
 		const remote, state, queues, established = 2, 3, 4, "01"

@@ -69,7 +69,7 @@ func TestEachProtocolIsHeldUntilAReloadLiftsTheLimit(t *testing.T) {
 				go func() { done <- d.publish(s, as("a"), "y", "") }()
 				defer func() { harness.Must(t, <-done) }()
 			}
-			s.Await("Client is over its limit of rate")
+			s.Await("Client is over its rate limit")
 			harness.Must(t, d.publish(s, as("b"), "x", "own budget"))
 			same(t, "another user", string(next(t, sub).Data), "own budget")
 
@@ -100,7 +100,7 @@ func TestReloadLimitsAConnectedClient(t *testing.T) {
 	harness.Must(t, nc.Publish("x", []byte(large)))
 	harness.Must(t, nc.Publish("x", []byte("held")))
 	next(t, sub)
-	s.Await("Client is over its limit of rate")
+	s.Await("Client is over its rate limit")
 	s.want(204, "PUT "+subjects+"x", "overtakes", as("admin").header())
 	same(t, "the next message", string(next(t, sub).Data), "overtakes")
 }

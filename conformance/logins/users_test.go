@@ -17,7 +17,7 @@ type caller struct {
 	name                         string
 	user, pass, token, jwt, nkey string
 	key, proxy                   *harness.Key // sign the nonce; nil: no signature
-	cert                         string       // see noCertificate
+	cert                         string       // "" is a valid certificate of no user; noCertificate is none
 	cookies                      bool         // the credentials are in cookies
 	silent                       bool         // no CONNECT is sent
 }

@@ -15,8 +15,8 @@ import (
 
 // A scenario is the random state of one seed: a stream with consumers, and perhaps a mirror or a stream that sources it.
 type scenario struct {
-	keptAcked        bool // see originalHasMore
-	changedByRestore bool // see findChangedByRestore
+	keptAcked        bool // the original has all messages of the copy, and further ones
+	changedByRestore bool // nats-server also drops these messages when it restores its own archive
 
 	*rand.Rand
 	setting

@@ -180,8 +180,8 @@ func TestSavedFolders(t *testing.T) {
 			harness.Must(t, err)
 			var want map[string]string
 			harness.Must(t, json.Unmarshal(text, &want))
-			delete(want, "APP/SPENT/once/num_redelivered")      // see TestAfterARegularStop
-			delete(want, "log/SOURCED/config/duplicate_window") // see reportPart
+			delete(want, "APP/SPENT/once/num_redelivered")      // nats-server keeps counting an exhausted message
+			delete(want, "log/SOURCED/config/duplicate_window") // only Peregrine has this default with sources
 			// These report 1 before any delivery, which equals the hidden step of a consumer that has begun.
 			if name < "2.14" {
 				want["APP/INTEREST/two/delivered/stream_seq"] = "0"

@@ -82,7 +82,7 @@ func TestMigrateCopiesEverythingAndOnlyReads(t *testing.T) {
 		t.Error("the source has changed")
 		same(t, want, after)
 	}
-	delete(want, "APP/SPENT/once/num_redelivered") // see TestAfterARegularStop
+	delete(want, "APP/SPENT/once/num_redelivered") // nats-server keeps counting an exhausted message
 	same(t, want, report(t, ours))
 	same(t, goOn(t, old), goOn(t, ours))
 	ours.Stop()

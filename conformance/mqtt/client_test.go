@@ -45,7 +45,7 @@ type client struct {
 
 // packet is a packet from the server.
 type packet struct {
-	text    string // see read
+	text    string // a summary, such as "CONNACK 00 present"
 	id      int
 	qos     int
 	payload string

@@ -36,7 +36,7 @@ var _ = add(
 	}},
 	script{name: "protocol name and level", only: 4, play: func(x *stage) {
 		names := []string{"mqtt", ""}
-		if !x.ours() { // see TestVersion31
+		if !x.ours() { // TestVersion31 covers this name for Peregrine
 			names = append(names, "MQIsdp")
 		}
 		for _, name := range names {

@@ -112,7 +112,7 @@ func TestDrainingMemberGetsNoTurns(t *testing.T) {
 	publisher := x.connect(loggedIn("free", login{}))
 	draining := x.connect(loggedIn("clean", login{})).sub("$share/g/jobs", 1)
 	draining.send(bytes.Repeat(draining.publishPacket(msg{topic: "a", payload: strings.Repeat("x", 1000)}), 3))
-	x.Await("over its limit of rate")
+	x.Await("over its rate limit")
 	draining.conn.Close()
 	harness.Poll(t, "the healthy member gets all jobs", func() bool {
 		const jobs = 10

@@ -12,8 +12,8 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A fate is one event in the table of docs/queues.md. Before it, the message r is returned to its consumer, t is a letter in the
-// target, and the letter of w waits.
+// A fate is one event in the table of docs/queues.md. Before it, the message r is returned to its consumer, t is a dead letter in the
+// target, and the dead letter of w waits.
 type fate struct {
 	name      string
 	retention string // of the origin; "": workqueue
@@ -25,7 +25,7 @@ type fate struct {
 
 const (
 	lettersOff = `"metadata":{"peregrine.dead_letters":"false"}`
-	tooSmall   = `"max_msg_size":800` // for the letter of w
+	tooSmall   = `"max_msg_size":800` // for the dead letter of w
 	lost       = "consumer_dead_letters_lost_total "
 	discarded  = "dead_letters_discarded_total "
 )
@@ -136,7 +136,7 @@ func (f *fate) meet(s *site) {
 	s.same("survivors", s.drain(), f.survivors)
 }
 
-// drain works off the consumer and the target, and returns the first letters of the payloads.
+// drain works off the consumer and the target, and returns the first dead letters of the payloads.
 func (s *site) drain() string {
 	seen := map[string]bool{}
 	harness.Poll(s.T, "an idle consumer", func() bool {

@@ -13,7 +13,7 @@ import (
 
 const century = `"duplicate_window":3153600000000000000`
 
-// removeLetters makes three letters, and removes the first and the last one. The stream S keeps their ids as payloads.
+// removeLetters makes three dead letters, and removes the first and the last one. The stream S keeps their ids as payloads.
 func (s *site) removeLetters() {
 	s.stream("")
 	s.api("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],`+century+`}`)

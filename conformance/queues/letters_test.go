@@ -15,7 +15,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// letter waits for a letter.
+// dead letter waits for a dead letter.
 func (s *site) letter(seq uint64) (m *jetstream.RawStreamMsg) {
 	s.Helper()
 	target := harness.Value(s.js.Stream(s.Context(), "DLQ"))
@@ -76,7 +76,7 @@ func TestContentThereAndBack(t *testing.T) {
 			"Nats-Msg-Id": {"id"}, "Nats-Expected-Stream": {"S"}, "Nats-TTL": {"1h"}, "Nats-Rollup": {"all"}, "Nats-Sequence": {"77"},
 			"Peregrine-Reason": {"forged"}, "Peregrine-Original-X": {"x"}, "Own": {"1", "2"},
 		}
-		payload := strings.Repeat("\x00\xff\r\n", (1<<20-300)/4) // with the headers of a letter it is above max_payload
+		payload := strings.Repeat("\x00\xff\r\n", (1<<20-300)/4) // with the headers of a dead letter it is above max_payload
 		harness.Value(s.js.PublishMsg(s.Context(), &nats.Msg{Subject: "s.a.b", Header: header, Data: []byte(payload)}))
 		first := s.take(payload)[payload]
 		s.ack(s.pull("S.OTHER", "", payload)[payload])
@@ -112,7 +112,7 @@ func TestContentThereAndBack(t *testing.T) {
 	})
 }
 
-// A target that is full, too small for a letter, or gone loses nothing, and says why it takes nothing.
+// A target that is full, too small for a dead letter, or gone loses nothing, and says why it takes nothing.
 func TestTargetRefuses(t *testing.T) {
 	everywhere(t, func(s *site) {
 		s.stream(`"retention":"workqueue"`)
@@ -191,7 +191,7 @@ func TestRedriveSelects(t *testing.T) {
 	})
 }
 
-// Letters outlive their stream, whose successor uses their sequences for other messages.
+// Dead letters outlive their stream, whose successor uses their sequences for other messages.
 func TestRedriveIntoANewStream(t *testing.T) {
 	everywhere(t, func(s *site) {
 		s.target("")
@@ -216,7 +216,7 @@ func TestRedriveIntoANewStream(t *testing.T) {
 	})
 }
 
-// Several rounds of letters are under way when the target becomes full.
+// Several rounds of dead letters are under way when the target becomes full.
 func TestManyLettersMeetAFullTarget(t *testing.T) {
 	everywhere(t, func(s *site) {
 		const all, room = 1000, 600
@@ -229,7 +229,7 @@ func TestManyLettersMeetAFullTarget(t *testing.T) {
 		// the state shows a failure
 		worker := harness.Value(harness.Value(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() }))
 		defer worker.Stop()
-		// The ack floor shows that the letters have kept their order.
+		// The ack floor shows that the dead letters have kept their order.
 		s.becomes("state", s.consumerState, fmt.Sprintf("pending 0, deferred 0, unacknowledged %d, floor %d", all-room, room))
 		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", ""))
 		s.becomes("state", s.consumerState, fmt.Sprint("pending 0, deferred 0, unacknowledged 0, floor ", all))
@@ -238,7 +238,7 @@ func TestManyLettersMeetAFullTarget(t *testing.T) {
 	})
 }
 
-// Requests at the same time take each letter once. Returned messages take a bounded amount of memory.
+// Requests at the same time take each dead letter once. Returned messages take a bounded amount of memory.
 func TestRedriveOfMany(t *testing.T) {
 	everywhere(t, func(s *site) {
 		const small, large = 2500, 36

@@ -10,7 +10,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// The headers of a letter push these messages over the limits for clients.
+// The headers of a dead letter push these messages over the limits for clients.
 func TestLargestMessagesBecomeLettersAndReturn(t *testing.T) {
 	t.Parallel()
 	s := alone(t)
@@ -46,7 +46,7 @@ func TestLargestMessagesBecomeLettersAndReturn(t *testing.T) {
 	deliveries("+ACK")
 }
 
-// Each letter fills a list of its own, and the worker waits already.
+// Each dead letter fills a list of its own, and the worker waits already.
 func TestLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
 	t.Parallel()
 	s := alone(t)

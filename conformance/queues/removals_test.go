@@ -8,7 +8,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// A worker has the message a1 when the stream removes it in each way. It keeps its key, and its term counts as a lost letter.
+// A worker has the message a1 when the stream removes it in each way. It keeps its key, and its term counts as a lost dead letter.
 func TestRemovedMessageKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	const allowed = `"allow_rollup_hdrs":true,"allow_msg_ttl":true`

@@ -17,7 +17,7 @@ import (
 )
 
 // prepare gives the consumer each kind of state: deferred messages, a backlog from a change of the keys, a count of deliveries,
-// a returned message, and a letter that waits.
+// a returned message, and a dead letter that waits.
 func (s *site) prepare() {
 	s.stream(`"retention":"workqueue"`)
 	s.target("")

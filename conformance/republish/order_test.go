@@ -126,7 +126,7 @@ func orderOfConsumers(s *site) {
 	}
 	for last := 0; last < rounds; {
 		seq := sequence(s.next(letters))
-		if seq > last+1 { // a letter is sent again if its acknowledgement is late
+		if seq > last+1 { // a dead letter is sent again if its acknowledgement is late
 			s.Fatalf("letter %d follows letter %d", seq, last)
 		}
 		last = max(last, seq)

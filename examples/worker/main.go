@@ -54,7 +54,7 @@ func run(ctx context.Context) error {
 func createQueue(ctx context.Context, js jetstream.JetStream) (jetstream.Consumer, error) {
 	for _, stream := range []jetstream.StreamConfig{
 		{Name: "ORDERS", Subjects: []string{"orders.*"}, Retention: jetstream.WorkQueuePolicy},
-		{Name: "DLQ", Subjects: []string{"$DLQ.>"}, Discard: jetstream.DiscardNew}, // at a limit, it keeps its old letters
+		{Name: "DLQ", Subjects: []string{"$DLQ.>"}, Discard: jetstream.DiscardNew}, // at a limit, it keeps its old dead letters
 	} {
 		if _, err := js.CreateOrUpdateStream(ctx, stream); err != nil {
 			return nil, err

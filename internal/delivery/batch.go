@@ -22,7 +22,7 @@ type Batch struct {
 	room   []byte         // free part of the last chunk, for small messages
 	first  []byte         // takes the place of the first chunk; Reset keeps it
 	last   int            // size of the last chunk for small messages; 0: there is none
-	later  []later        // see AddLater
+	later  []later        // messages that the loop adds when it reaches their position
 
 	next, nextLater int // how many elements of items and of later the loop has delivered
 }

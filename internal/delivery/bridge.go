@@ -11,15 +11,15 @@ import "peregrine/internal/delivery/internal/tracing"
 // the bridge; any loop delivers to it.
 type Bridge struct {
 	into    *Account
-	to      Passage
+	to      BridgeLink
 	index   int // of the link's loop
 	tell    func(acc *Account, subject, queue string, weight int32)
 	sources *streamSources // in the order of imports
 	imports []*bridgeImport
 }
 
-// Passage is the path to the other server. Any loop may call it.
-type Passage interface {
+// BridgeLink is the path to the other server. Any loop may call it.
+type BridgeLink interface {
 	Receiver
 	// Admits reports whether the other server gets m, which an import has brought from another account. sub is the
 	// subscription there.
@@ -62,7 +62,7 @@ type bridgeWaiting struct {
 
 // NewBridge returns a bridge for a link whose loop is d's. tell is called whenever the other server's subscriber count
 // changes for a subject of an exporting account.
-func NewBridge(d *Dispatcher, into *Account, to Passage, tell func(acc *Account, subject, queue string, weight int32)) *Bridge {
+func NewBridge(d *Dispatcher, into *Account, to BridgeLink, tell func(acc *Account, subject, queue string, weight int32)) *Bridge {
 	return &Bridge{sources: &noSources, into: into, to: to, index: d.Index, tell: tell}
 }
 
@@ -128,7 +128,7 @@ func (s *bridgeImport) set(d *Dispatcher, subject, queue string, weight int32) {
 	isNew := e == nil
 	if isNew {
 		e = &bridgeSub{weights: make(map[string]int32)}
-		e.sub = Subscription{Via: s, Subject: there, Queue: queue, Remote: true, Distance: ViaLeaf, Began: Began(d.Loop.Now())}
+		e.sub = Subscription{Via: s, Subject: there, Queue: queue, Remote: true, Distance: ViaLeaf, Created: CoarseTime(d.Loop.Now())}
 		s.subs[key] = e
 	}
 	e.weights[subject] = weight

@@ -51,12 +51,12 @@ func (sub *Subscription) ledgerQueue() string {
 
 // overRoute reports whether another server of this cluster has chosen the receivers of the message.
 func (m *Message) overRoute() bool {
-	return m.From != nil && m.From.Owner != nil && m.From.Kind == account.Routes && !m.Anew()
+	return m.From != nil && m.From.Owner != nil && m.From.Kind == account.Routes && !m.StartsNewPath()
 }
 
 // entersHere reports whether no other server of this cluster gets the message from outside. A hub sends to each server with interest.
 func (m *Message) entersHere() bool {
-	if m.From == nil || m.From.Owner == nil || m.Anew() {
+	if m.From == nil || m.From.Owner == nil || m.StartsNewPath() {
 		return true
 	}
 	return m.From.Kind != account.Routes && !m.From.Owner.LeadsToHub()

@@ -43,7 +43,7 @@ type Message struct {
 	mapped bool         // by RelayMapped
 	// whole is the reply subject for other servers, if it leads back to another cluster; else nil.
 	whole    []byte
-	returned bool // see Anew
+	returned bool // see StartsNewPath
 	stamped  bool // see offerGet
 	skipped  bool // a subscriber will never get this message, see NoteTooLarge
 	denied   bool // permissions have withheld a consumer's message from a subscriber

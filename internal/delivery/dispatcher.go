@@ -42,21 +42,21 @@ type Dispatcher struct {
 	ends        []messageEnd
 	fan         int          // plain receivers of the message being delivered
 	once        once         // shared copy of the message being delivered
-	body        *loop.Shared // see shareBody
+	body        *loop.Shared // the last copied body, which equal ones of this turn share
 	own         ownMessage
 	linkChecks  linkChecks
 	run         Run
 	series      series
 	parts       partQueue
-	filled      Batch    // see Batch.AddLater
+	filled      Batch    // receives the messages that a batch adds later
 	head        []byte   // memory for the head of a message
 	stamps      [][]byte // by depth: the header of a message that is stamped, see offerGet
 	tally       tally
 	linkTallies [account.LinkKinds]linkTally
-	fetched     int64 // see fetch
+	fetched     int64 // keeps the compiler from dropping the prefetching reads
 	rng         *rand.PCG
 
-	// See receipt.go.
+	// For a message whose publisher waits for all durable receivers.
 	receipt  Receipt
 	deferral deferral
 	named    codec.Names // the queue groups in the line that Relay delivers; borrowed

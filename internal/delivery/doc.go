@@ -37,7 +37,6 @@
 //	silent.go        what a server gets that hangs or is cut off
 //	choice.go        which server of a leaf cluster serves the queue groups behind a mapping or an import
 //	own.go           backpressure for messages of the server itself
-//	capture.go   chooses the way of a message into a stream of a cluster
 //	capture.go       the way of a message into a stream of a cluster; marks.go tells other servers
 //
 //	frame ─▶ Client.Publish ─▶ match cache ─▶ deliver ─▶ loop.Queue of each client

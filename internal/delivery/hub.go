@@ -65,20 +65,20 @@ type Hub struct {
 	quit       <-chan struct{}
 	serverInfo func() any
 	newLedger  func(*Account) Ledger
-	dormant    atomic.Bool // see HubConfig.Dormant
+	dormant    atomic.Bool // the ledgers stay empty until the first link
 	find       func(string) *Account
 	sendBack   SendBack
 	returning  atomic.Int64 // requests of other clusters that accounts remember
 	node       string       // hash of the server's name, for subjects that belong to this server
 	opts       atomic.Pointer[HubOptions]
 	senders    atomic.Pointer[senderSubjects]
-	writes     atomic.Pointer[peers.Writes] // see WatchWrites
+	writes     atomic.Pointer[peers.Writes] // is shown acknowledgements and direct gets; may be nil
 
 	dispatchers []*Dispatcher // by loop; complete before the first message
 	counters    []account.Counters
 	homes       int // number of loops for clients, see Home
 
-	silentLinks atomic.Int32               // see Origin.SetSilent
+	silentLinks atomic.Int32               // the number of links whose server is silent
 	sequencing  atomic.Pointer[sequencing] // nil outside of a JetStream cluster
 
 	requestWatcher atomic.Pointer[RequestWatcher] // nil: none

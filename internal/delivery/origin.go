@@ -33,7 +33,7 @@ type Origin struct {
 	RTT     atomic.Int64 // round trip time in nanoseconds, 0 until it is known
 	Ident   atomic.Pointer[Ident]
 
-	silent atomic.Bool // see SetSilent
+	silent atomic.Bool // the server behind the link hangs or is cut off
 
 	// Owned by the loop.
 	Account   *Account          // account in which the origin publishes
@@ -41,7 +41,7 @@ type Origin struct {
 	Echo      bool              // the origin receives its own messages
 	asked     *infoCache        // nil until a request crosses accounts
 	described *description      // nil until InfoJSON
-	holds     int               // see Hold
+	holds     int               // the full receivers that have paused its reads
 
 	slow atomic.Pointer[slowLink] // nil until the connection, a link, has had a backlog
 }

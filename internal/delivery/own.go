@@ -14,8 +14,8 @@ import (
 // ownMessage describes the message of the server that a dispatcher is delivering, in all accounts that it reaches.
 type ownMessage struct {
 	sender     *backpressure.Sender // may be nil
-	unpaced    bool                 // see Dispatcher.OwnSender
-	retried    bool                 // see Outgoing.Retried
+	unpaced    bool                 // nothing else bounds these messages
+	retried    bool                 // the server resends the message after a refusal
 	checkLinks bool                 // a link with a backlog slows the sender
 }
 

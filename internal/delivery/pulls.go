@@ -90,7 +90,7 @@ func (all *pullInboxes) acquire(d *Dispatcher, t *replyTable, asker *Exchange, r
 
 	in.sub.Via = t
 	in.sub.Subject = in.prefix + ">"
-	in.sub.Began = Began(d.Loop.Now())
+	in.sub.Created = CoarseTime(d.Loop.Now())
 	if err := t.x.Account.Interest.Insert(in.sub.Subject, "", 0, 1, &in.sub); err != nil {
 		panic("delivery: " + err.Error()) // the prefix makes a valid subject
 	}

@@ -45,7 +45,7 @@ func (l *Listener) open(subject, group string, r Receiver) error {
 	l.sub.Subject = subject
 	l.sub.Queue = group
 	if h := ExchangeOf(l.acc).hub; h.Running() {
-		l.sub.Began = Began(h.dispatchers[0].Loop.Clock())
+		l.sub.Created = CoarseTime(h.dispatchers[0].Loop.Clock())
 	}
 	if err := l.acc.Interest.Insert(subject, group, 0, 1, &l.sub); err != nil {
 		return err

@@ -208,7 +208,7 @@ func (m *Message) GroupsOnly() bool { return m.stray || m.groupsOnly }
 // happen if their server does not know GroupsOnlyMark. A stream's leader is safe, because it takes only messages with its tag.
 func (m *Message) duplicatesAt(member *Subscription) bool {
 	_, link := Destination(member)
-	if link == nil || (link.Neighbour != nil && link.Neighbour.GroupsOnly) {
+	if link == nil || (link.Neighbour != nil && link.Neighbour.KnowsMarksAndReports) {
 		return false
 	}
 	if m.choice == chosen && link.Kind == account.Routes { // such a server ignores the hub's choice, and serves its own members

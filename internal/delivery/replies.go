@@ -132,7 +132,7 @@ func (t *replyTable) listen(d *Dispatcher) {
 		t.bytes.Attach(t.x.hub.memory.Pool(memory.OpenRequests))
 		t.stripes.Store(new([replyStripes]replyStripe))
 		t.sweeper = time.AfterFunc(sweepLongest, t.sweep)
-		t.sub.Began = Began(d.Loop.Now())
+		t.sub.Created = CoarseTime(d.Loop.Now())
 		if err := t.x.Account.Interest.Insert(t.sub.Subject, "", 0, 1, &t.sub); err != nil {
 			panic("delivery: " + err.Error()) // the prefix makes a valid subject
 		}

@@ -227,9 +227,9 @@ func (d *Dispatcher) RelayAnswer(o *Origin, acc *Account, f *codec.Frame, subjec
 	d.deliverRelayed(acc, m, r)
 }
 
-// Anew reports whether the message begins a new path through the servers: it has become a request or an answer in another
+// StartsNewPath reports whether the message begins a new path through the servers: it has become a request or an answer in another
 // account here, or is an answer that another cluster has sent back.
-func (m *Message) Anew() bool { return m.crossed() || m.returned }
+func (m *Message) StartsNewPath() bool { return m.crossed() || m.returned }
 
 // IsRequest reports whether a service import of this server has made the message a request in another account.
 func (m *Message) IsRequest() bool { return m.asks() }
@@ -237,8 +237,8 @@ func (m *Message) IsRequest() bool { return m.asks() }
 // Returned reports whether another cluster has sent the message back as an answer.
 func (m *Message) Returned() bool { return m.returned }
 
-// Began returns the time of a new subscription for Subscription.Began.
-func Began(now int64) uint32 { return uint32(now / int64(time.Millisecond)) }
+// CoarseTime converts loop time to the milliseconds of Subscription.Created, which wrap around after 49 days.
+func CoarseTime(now int64) uint32 { return uint32(now / int64(time.Millisecond)) }
 
 // ForwardAway is Forward for a link to another cluster, or to a hub of one. home is the ReturnPrefix of this
 // server; nil if answers need none. subject replaces that of the message, unless it is nil.
@@ -273,9 +273,9 @@ func (d *Dispatcher) ForwardFrame(to *loop.Conn, o *Origin, acc *Account, f *cod
 
 // fresh reports whether somebody here has subscribed to subject so recently that other clusters may not know of it.
 func (d *Dispatcher) fresh(acc *Account, subject []byte) bool {
-	now := Began(d.Loop.Now())
+	now := CoarseTime(d.Loop.Now())
 	recent := func(sub *Subscription) bool {
-		return (!sub.Remote || sub.Distance == ViaLeaf) && lately(sub.Began, now)
+		return (!sub.Remote || sub.Distance == ViaLeaf) && isRecent(sub.Created, now)
 	}
 	r := d.cache.MatchInto(acc.Interest, subject, &d.recent)
 	if slices.ContainsFunc(r.Plain, recent) {
@@ -289,8 +289,8 @@ func (d *Dispatcher) fresh(acc *Account, subject []byte) bool {
 	return false
 }
 
-// lately reports whether something began less than returnTime ago. Both times come from Began, and wrap around after 49
-// days. The clocks of two loops differ a little, so it may have begun after now.
-func lately(began, now uint32) bool {
+// isRecent reports whether something began less than returnTime ago. Both times come from CoarseTime.
+// The clocks of two loops differ a little, so it may have begun after now.
+func isRecent(began, now uint32) bool {
 	return now-began+clockSkew < uint32(returnTime/time.Millisecond)+clockSkew
 }

@@ -53,14 +53,14 @@ func TestReturnTable(t *testing.T) {
 	}
 }
 
-func TestLately(t *testing.T) {
+func TestIsRecent(t *testing.T) {
 	const day = 24 * 60 * 60 * 1000
 	now := uint32(40 * day)
 	for _, c := range []struct {
 		began uint32
 		want  bool
 	}{{now, true}, {now - 1999, true}, {now - 2000, false}, {now + 5, true}, {now - day, false}, {now - 30*day, false}} {
-		if got := lately(c.began, now); got != c.want {
+		if got := isRecent(c.began, now); got != c.want {
 			t.Errorf("%d ms ago: %t", int64(now)-int64(c.began), got)
 		}
 	}

@@ -24,7 +24,7 @@ type Subscription struct {
 	// Distance tells which members of a queue group come first.
 	Distance Distance
 	Role     StreamRole
-	Began    uint32 // see Began
+	Created  uint32 // from CoarseTime
 	SID      string
 	prefix   string // "MSG <subject> <sid> " if the subject is literal
 	middle   string // " <sid> "
@@ -85,7 +85,7 @@ func (c *Client) Subscribe(f *codec.Frame) bool {
 
 // add adds a subscription with a new sid. It returns false if the subject is invalid.
 func (c *Client) add(sub *Subscription) bool {
-	sub.Began = Began(c.Dispatcher.Loop.Now())
+	sub.Created = CoarseTime(c.Dispatcher.Loop.Now())
 	if c.perms.rules != nil {
 		c.protect(sub)
 	}

@@ -9,7 +9,7 @@ import (
 // for the whole read.
 type tally struct {
 	inMsgs, inBytes, outMsgs, outBytes int64
-	abroad                             counted // messages delivered in other accounts, which have counted them already
+	exported                           counted // messages delivered in other accounts, which have counted them already
 }
 
 // counted is a number of messages and a number of bytes.
@@ -17,7 +17,7 @@ type counted struct{ msgs, bytes int64 }
 
 // own returns the delivered messages that no other account has counted.
 func (t *tally) own() counted {
-	return counted{t.outMsgs - t.abroad.msgs, t.outBytes - t.abroad.bytes}
+	return counted{t.outMsgs - t.exported.msgs, t.outBytes - t.exported.bytes}
 }
 
 // attribute counts, for acc, the messages delivered since before was read.
@@ -27,8 +27,8 @@ func (d *Dispatcher) attribute(acc *Account, before counted) {
 	k, more := acc.Loop(d.Index), counted{now.msgs - before.msgs, now.bytes - before.bytes}
 	account.Bump(&k.OutMsgs, more.msgs)
 	account.Bump(&k.OutBytes, more.bytes)
-	t.abroad.msgs += more.msgs
-	t.abroad.bytes += more.bytes
+	t.exported.msgs += more.msgs
+	t.exported.bytes += more.bytes
 }
 
 // PublishTally adds the tally to the counters of the loop, of the origin's account and
@@ -52,8 +52,8 @@ func (d *Dispatcher) PublishTally(c *Origin) {
 func (d *Dispatcher) flushTally(acc *Account) {
 	t := &d.tally
 	own := t.own()
-	account.Bump(&d.counters.OutMsgs, t.abroad.msgs)
-	account.Bump(&d.counters.OutBytes, t.abroad.bytes)
+	account.Bump(&d.counters.OutMsgs, t.exported.msgs)
+	account.Bump(&d.counters.OutBytes, t.exported.bytes)
 	for _, k := range [...]*account.Counters{d.counters, acc.Loop(d.Index)} {
 		account.Bump(&k.InMsgs, t.inMsgs)
 		account.Bump(&k.InBytes, t.inBytes)

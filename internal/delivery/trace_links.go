@@ -20,7 +20,8 @@ type Neighbour struct {
 	ID uint64
 	// StreamTags is set for a route whose ends both know the tags of streams, see capture.go. Replicates means that the server runs JetStream.
 	StreamTags, Replicates bool
-	GroupsOnly             bool // it knows GroupsOnlyMark
+	// KnowsMarksAndReports means that the server understands GroupsOnlyMark, and reports whether deliveries have found a subscriber.
+	KnowsMarksAndReports bool
 	// ChoiceGroup is set only for a hub, see choice.go. Owned by the loop of the link.
 	ChoiceGroup string
 }

@@ -23,8 +23,8 @@ type Conn struct {
 	InMsgs, OutMsgs   int64
 	InBytes, OutBytes int64
 	Stalls            int64 // how often the server stopped reading it because of slow receivers
-	RatePauses        int64 // how often a limit of rate has paused it, or refused its message
-	Slowed            bool  // a limit of rate has done that in the last seconds
+	RatePauses        int64 // how often a rate limit has paused it, or refused its message
+	Slowed            bool  // a rate limit has done that in the last seconds
 	NumSubs           int
 	Subs              []Sub // open connections: only on request; closed ones: the first few
 

@@ -42,7 +42,7 @@ type Options struct {
 	TLS      *tls.Config // nil: without TLS
 
 	AllowedOrigins []string `option:"peregrine.monitor_origins"` // whose pages may read the answers
-	AllowedHosts   []string `option:"peregrine.monitor_hosts"`   // see rebinding.Allows
+	AllowedHosts   []string `option:"peregrine.monitor_hosts"`   // the only accepted values of the Host header, if set
 
 	NoDashboard bool `option:"peregrine.no_dashboard"` // turns /dashboard/ off
 	NoMetrics   bool `option:"peregrine.no_metrics"`   // turns /metrics off
@@ -68,7 +68,7 @@ type Monitor struct {
 	options   Options
 	listener  net.Listener
 	server    *http.Server
-	dashboard string // see survey.Server
+	dashboard string // its URL; "" if there is none
 
 	mu       sync.Mutex // guards requests
 	requests map[string]uint64

@@ -53,7 +53,7 @@ type Identity struct {
 	Proto      int
 	Port       int // for clients
 	Engine     string
-	Polling    string // see survey.Server
+	Polling    string // of the loops: "off", "brief", "always" or a duration
 
 	SystemAccount string // empty if there is none
 	// OperatorJWTs are the tokens of the trusted operators, OperatorClaims their claims,

@@ -18,7 +18,7 @@ type diskFile struct {
 	direct  atomic.Bool  // transfers bypass the page cache
 	closed  atomic.Bool  // the system may have reused fd for another file
 	unit    atomic.Int64 // see Sector; 0: not known yet
-	kept    bool         // see Keep
+	kept    bool         // counts toward the files that may stay open
 	watched []byte       // see Watch; nobody touches these pages
 }
 

@@ -19,7 +19,7 @@ type Mem struct {
 	root    *node
 	locks   lockTable
 	crashed bool
-	sector  int64 // see SetSector
+	sector  int64 // of files that are opened from now on
 }
 
 // node is a file or a directory. Its durable state is the state at the last

@@ -21,7 +21,7 @@ import (
 type directChoice struct {
 	fixed bool // StreamOptions.DirectBytes decides alone
 	run   int  // bytes of recent messages from directLeast on, less those of smaller ones
-	large Mark // see logWriter.isLoneOnSlowDisk
+	large Mark // of the newest large record
 
 	// A flood begins when floodChunks chunks of a stream arrive before the first of their messages is durable. An fsync of
 	// the stream's file then costs less than a second write.

@@ -29,8 +29,8 @@ type Engine struct {
 	snapshotWaits atomic.Bool   // writing the catalog's files waits until the log has its changes
 	catalogNeeded atomic.Bool   // the log or a new group waits for that writing
 	erased        atomic.Bool   // files contain erased messages, see erasures
-	readErrors    atomic.Uint64 // see ReadErrors
-	jobsDone      atomic.Uint64 // see Progress
+	readErrors    atomic.Uint64 // reads of blocks that have failed with an I/O error
+	jobsDone      atomic.Uint64 // tells a slow disk from one that hangs
 	room          diskRoom
 	memory        memoryTotals
 	guard         *guard       // nil before Start, and on other file systems than vfs.Disk

@@ -32,7 +32,7 @@ func (f *erasures) note() {
 	}
 	f.marked = 0
 	s.engine.erased.Store(true)
-	s.engine.log.EndRest() // see restLog
+	s.engine.log.EndRest() // a resting log removes files, which can then not be overwritten
 	if first := s.engine.shards[0]; first != s {
 		first.bell.Ring()
 	}

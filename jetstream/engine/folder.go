@@ -72,7 +72,7 @@ func (n *folderMaker) drop(st *StreamAsset) {
 	}
 	s := n.shard
 	if done > 0 && s.engine.snapshotWaits.Load() {
-		s.engine.shards[0].bell.Ring() // see catalogSaver.step
+		s.engine.shards[0].bell.Ring() // the catalog may be waiting for this folder
 	}
 }
 

@@ -44,7 +44,7 @@ type Group struct {
 	content   *groupContent
 	journal   journal
 
-	// See group_state.go.
+	// The state machine; group_state.go has its transitions.
 	state groupState
 	role  groupRole
 	err   error // the reason for groupStopping and groupStopped; nil in other states
@@ -269,7 +269,7 @@ func (g *Group) close(next groupState, err error) {
 	g.discard(err)
 	g.endRefetch()
 	g.examining.copies = nil
-	g.journal = journal{positions: g.journal.positions} // see keepGroup
+	g.journal = journal{positions: g.journal.positions} // the quarantine still needs the positions
 	if g.raft != nil {
 		g.raft.Close()
 	}

@@ -96,7 +96,7 @@ func (c *groupContent) restore(attachment []byte) (raftState []byte, err error) 
 	if err != nil {
 		return nil, fmt.Errorf("engine: checkpoint of group %d: %w", c.group.spec.Group, err)
 	}
-	if len(raftState) == 0 { // see growth
+	if len(raftState) == 0 { // an unreplicated stream that has begun to become a group
 		return nil, nil
 	}
 	return raftState, nil

@@ -22,11 +22,11 @@ import (
 
 // directEntries is a group's state for direct writes.
 type directEntries struct {
-	least     int  // see StreamOptions.DirectBytes
+	least     int  // the size from which a record goes directly to its block
 	flood     int  // number of entries until the flood ends
 	proposing bool // raft is handling this replica's own proposal
 	marked    Mark // of the newest short entry
-	large     Mark // see Shard.isLoneOnSlowDisk
+	large     Mark // of the newest large record
 	bytes     int  // of such entries since the last checkpoint began
 }
 

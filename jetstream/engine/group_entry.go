@@ -39,8 +39,8 @@ const (
 	recordDelete               // of a consumer; no data
 	recordFigures              // first and last sequence, messages and bytes after the change set
 	recordValue                // length of the name | name | 1 and the value, or nothing for a deletion
-	recordTold                 // see Group.Tell
-	recordID                   // see keptIDs
+	recordTold                 // data for the applications of followers
+	recordID                   // a message id of the duplicate window
 	recordIDsFrom              // a sequence; ids of earlier messages are not kept
 	recordIDChunk              // only in checkpoints, like the next two
 	recordNextKey              // the key of the next consumer | the number of erasures so far

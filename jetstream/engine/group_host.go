@@ -27,7 +27,7 @@ type groupHost interface {
 // hostMemory is the memory budget as a group sees it.
 type hostMemory interface {
 	pool(memory.Use) *memory.Pool
-	headroom() int64 // see Options.Headroom
+	headroom() int64 // the bytes of memory by which followers may still grow
 }
 
 // hostSteps schedules the work of a group.
@@ -57,7 +57,7 @@ type hostLog interface {
 	appendRecord(g *Group, kind commitlog.Kind, head, body []byte, directs []directChunk, size int) Mark
 	takesShortEntries() bool
 	isLoneOnSlowDisk(previous *Mark) bool
-	latency() time.Duration // see commitlog.Log.Latency
+	latency() time.Duration // of a small synced write; 0 on a fast disk
 	// holdEntries keeps lingering entries back during this step, and asks for a step at a time.
 	holdEntries(until int64)
 	// proposeLazily proposes an entry whose record may wait for later ones, if all records before it may.

@@ -35,7 +35,7 @@ type Intake struct {
 	changed bool   // the store no longer has the old state
 
 	resident int64          // memory of an in-memory stream before the install
-	added    memory.Counter // see countMessages
+	added    memory.Counter // the bytes that it has added to an in-memory stream
 
 	progress
 	overlap  *store.Overlap

@@ -20,9 +20,9 @@ import (
 // refetch is a group's state during that wait.
 type refetch struct {
 	missing seqset.Set
-	held    *store.Messages // see Holdings
+	held    *store.Messages // the messages that stay readable while the reload waits for copies
 	bytes   int             // of the copies
-	cause   error           // see Abandon
+	cause   error           // the reason why the wait for copies was abandoned
 }
 
 // refetchBytesMax bounds the copies, which stay in memory until a checkpoint.

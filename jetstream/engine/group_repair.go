@@ -17,7 +17,7 @@ type examining struct {
 	suspects    []store.Seq  // one sequence of each block; the first one is being read
 	scrub       *store.Scrub // of the first one; may be nil
 	of          *store.Messages
-	off         bool // see ForgoRepairs
+	off         bool // the application fetches no copies, so damage costs the replica its state
 	cleanScrubs int  // examinations in a row that have found nothing
 
 	incomplete bool                 // a scrub has found damage that needs a refetch

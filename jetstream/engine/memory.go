@@ -66,7 +66,7 @@ type memoryBalancer struct {
 	activeLeft int64 // of active, after the last limitActive
 
 	consumers int   // at the last countConsumers
-	exemptAt  int64 // see EntriesPileUp
+	exemptAt  int64 // when writers without credit were last exempt from waiting
 	followed  State // at the last countFollowed
 }
 
@@ -74,7 +74,7 @@ type memoryBalancer struct {
 type streamMemory struct {
 	store.Footprint
 	columns int // Columns after the last ShedColumns
-	active  int // see store.Messages.ActiveColumns
+	active  int // the memory of the indexes of blocks that are being filled
 	state   State
 	usedAt  int64 // the last visit of trim that has found a read or a change
 }

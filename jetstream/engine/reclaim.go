@@ -118,7 +118,7 @@ func (r *reclaimer) nextAt(now, next int64) int64 {
 	s := r.shard
 	if r.at > now {
 		next = min(next, r.at)
-	} else if r.at == 0 && r.mark != s.writer.mark && s.failed == nil { // see Changed
+	} else if r.at == 0 && r.mark != s.writer.mark && s.failed == nil { // records were written between two steps
 		next = min(next, now+surveyEvery)
 	}
 	if r.holding {

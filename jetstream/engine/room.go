@@ -28,19 +28,19 @@ type diskWatch struct {
 
 // diskRoom is the engine's knowledge of the free space on its disk.
 type diskRoom struct {
-	full    atomic.Bool   // see Shard.DiskFull
+	full    atomic.Bool   // at most the reserve is free
 	low     atomic.Bool   // less than four times the reserve is free, or will be; until it is five times
 	short   atomic.Bool   // a write failed for lack of space since the last measurement
 	urgent  atomic.Bool   // that write would have freed space
 	free    atomic.Int64  // bytes at the last measurement
 	reserve atomic.Int64  // bytes
 	left    atomic.Int64  // bytes that may be written before the next measurement
-	bytes   atomic.Int64  // see Options.RoomBytes
+	bytes   atomic.Int64  // the size of the data that the directory may hold
 	dead    atomic.Int64  // dead bytes of all streams at their last surveys
-	runs    atomic.Int32  // see store.SelectiveLog
+	runs    atomic.Int32  // shared by the stores that write messages directly
 	alarms  atomic.Uint64 // number of measurements that have found space low
 
-	watcher atomic.Pointer[func(free int64)] // see OnMeasured
+	watcher atomic.Pointer[func(free int64)] // is called after each measurement
 
 	log   commitlog.Options // as the caller has set them; immutable
 	spare int64             // size of the spare file, 0 without one; owned by the running measurement

@@ -4,7 +4,7 @@ package engine
 type State struct {
 	Subjects  int64 // of streams in files; store.Messages.Resident includes those of a stream in memory
 	Deadlines int64 // of messages with a TTL
-	IDs       int64 // see Group.KeepID
+	IDs       int64 // message ids of the duplicate window
 	Consumers int64
 	Pending   int64 // messages of the consumers of followers, under a hard limit
 }

@@ -75,9 +75,9 @@ type stage uint8
 const (
 	resting stage = iota
 	asking
-	comparing // see Historian
+	comparing // the origin has a new identity, and is compared with the copies
 	following
-	holding // see hold.go
+	holding // the stream has refused a copy
 	closed
 )
 
@@ -109,7 +109,7 @@ type Link struct {
 	counted    uint64 // sequence in the origin of the last delivery
 	heard      int64
 	linked     int64 // time of the last call of Linked
-	earlyUntil int64 // see mayAskEarly
+	earlyUntil int64 // limits the rate of early requests
 	lag        uint64
 	problem    *api.Error
 	identity   string
@@ -118,7 +118,7 @@ type Link struct {
 	beat       int64  // time between the heartbeats of the consumer
 	stalls     int    // number of heartbeats that have reported this wait
 	stalledAt  int64  // time of the first one
-	patience   int64  // see silence
+	patience   int64  // the time without a message after which the consumer counts as lost
 
 	held   held
 	block  block
@@ -126,7 +126,7 @@ type Link struct {
 	window window
 	reach  reach
 
-	bookmark, suspected bookmark.Bookmark // see rewind.go
+	bookmark, suspected bookmark.Bookmark // detect an origin that has gone back
 	diverged            bool              // the origin of a mirror has refused the bookmark
 	claiming            bool              // requests have the bookmark of the first claim, see claims.go
 

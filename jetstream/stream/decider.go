@@ -162,7 +162,7 @@ func (d *Decider) checkSize(m *Message, sourced bool) *api.Error {
 
 // clientHeaderSize returns the size of the header without what servers have added to a copy or a dead letter.
 func (op *Op) clientHeaderSize(sourced bool) int {
-	if sourced || bytes.HasPrefix(op.Subject, []byte(serverheaders.LetterSpace)) {
+	if sourced || bytes.HasPrefix(op.Subject, []byte(serverheaders.DeadLetterSpace)) {
 		return len(op.Header) - serverheaders.Bytes(op.Header)
 	}
 	return len(op.Header)

@@ -103,7 +103,7 @@ func checkCycle(m *Message, stream string) *api.Error {
 	if bytes.Count(m.Header, lastSequenceLine) > returnsMax && returns(m.Header) > returnsMax {
 		return api.ErrStreamStoreFailed.With("the message was republished too often, probably in a cycle of streams")
 	}
-	deadLetters := bytes.Count(m.Header, []byte(serverheaders.LetterReason+": ")) // earlier ones have a prefix
+	deadLetters := bytes.Count(m.Header, []byte(serverheaders.DeadLetterReason+": ")) // earlier ones have a prefix
 	if deadLetters > deadLettersMax && bytes.Contains(m.Header, []byte("Nats-Stream: "+stream+"\r\n")) {
 		return api.ErrStreamStoreFailed.With("the message was dead-lettered too often, probably in a cycle of streams")
 	}

@@ -36,7 +36,7 @@ type Engine struct {
 	poller  loop.Poller       // ev, if it is one
 	due     func() bool       // look, allocated once
 	socks   table.Table[sock] // by descriptor
-	unknown sock              // see Engine.sock
+	unknown sock              // stays zero, and stands for descriptors that are not known
 	added   uint32            // number of calls of Add
 	kept    map[int]*leftover // by descriptor
 	results []result          // in the order in which they came
@@ -44,7 +44,7 @@ type Engine struct {
 	offers  []int             // descriptors whose data the loop did not take
 	spare   []int             // for the next offers
 	hurry   bool              // offers must not wait for an event
-	more    bool              // see More
+	more    bool              // the next result is a receive, too
 	busy    int               // number of waits until the engine is no longer busy
 	batch   batch
 	tick    waitArg

@@ -15,7 +15,7 @@ type Channel interface {
 type channel struct {
 	Channel
 	silent int  // ticks since its last report
-	prunes bool // see Attach
+	prunes bool // this end closes the older channels once this one works
 }
 
 // Silence is counted in ticks, so a pause of this process adds none.

@@ -34,10 +34,10 @@ type Conn struct {
 	openedAt, endedAt time.Duration
 	dead              bool          // by a verdict of either server
 	succeeded         bool          // a later connection has its role
-	outage            time.Duration // see Outage
+	outage            time.Duration // how long the route's predecessor delivered nothing
 	relapsed          bool          // it has died soon after it has replaced another route
 	unread            bool          // the peer has read nothing of the missing bytes between two reports
-	limited           bool          // see Socket.LimitBackoff
+	limited           bool          // the socket retransmits every second
 
 	listed, known  bool   // in the newest report, and in any judged one
 	theirs, before entry  // of the newest report, and of the last judged one
@@ -49,7 +49,7 @@ type Conn struct {
 	soundAt   time.Duration // when bytes have last arrived, or none were missing
 	notBefore time.Duration // see I3; 0: the connection has caught up
 
-	// See countQuiet.
+	// The ticks without input, after enough of which the connection ends.
 	quiet   int
 	quietAt uint32 // bytes read
 	waits   atomic.Bool

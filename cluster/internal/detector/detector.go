@@ -30,7 +30,7 @@ type Detector struct {
 	lost      map[role]loss
 	ticking   bool
 	stopped   bool
-	isolated  bool   // see flagIsolated
+	isolated  bool   // this server has faults with most of its peers
 	digest    uint32 // of the peers that are reached
 	comparing bool   // a peer has another digest
 	cuts      map[uint32]cut

@@ -10,8 +10,8 @@ type peer struct {
 	detector *Detector
 	id       uint32
 	name     string
-	external bool    // see Spec.External
-	conns    []*Conn // including those that have ended lately
+	external bool    // a gateway or leaf link
+	conns    []*Conn // including those that have ended recently
 	byID     map[uint32]*Conn
 
 	channels []*channel        // oldest first
@@ -27,23 +27,23 @@ type peer struct {
 	judgedAt time.Duration // 0: never
 
 	reached bool              // it has a route, and answers
-	hears   map[uint32]string // see flagHeard
+	hears   map[uint32]string // the peers that it hears, by id
 
 	wanted, lacking []string // roles of routes, see Spec.Wanted
-	lacks           []uint32 // see flagLacking
-	missing         string   // see findMissing
+	lacks           []uint32 // the ids of the roles for which it wants a route
+	missing         string   // the role of a missing route, or ""
 	missingFor      int      // ticks
 
 	idle    bool
 	movedAt time.Duration // the arrival of the last report with new counters
 
-	// survived is the most strikes from which a connection has lately recovered. A lossy line has short stalls before long ones.
+	// survived is the most strikes from which a connection has recently recovered. A lossy line has short stalls before long ones.
 	survived   int
 	survivedAt time.Duration
 
-	packetLostAt, lossyUntil time.Duration // see Detector.NotePacketLoss
+	packetLostAt, lossyUntil time.Duration // from retransmissions on working channels
 
-	laneDelay, lanesAt time.Duration // see Detector.LaneDelay
+	laneDelay, lanesAt time.Duration // delay the next dial of its lanes
 	replaced           int64
 }
 

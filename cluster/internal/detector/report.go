@@ -38,7 +38,7 @@ type head struct {
 	stamp  time.Duration // the clock of the sender
 	echo   time.Duration // the newest stamp of the receiver, or 0
 	held   time.Duration // since the arrival of that stamp
-	digest uint32        // see peer.digest
+	digest uint32        // of the sender's other peers; equal at both ends in a full mesh
 	flags  byte
 }
 

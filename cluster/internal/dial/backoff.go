@@ -16,6 +16,5 @@ const Patience = 2 * time.Second
 // Backoff returns a pause that doubles with each failed attempt.
 func Backoff(attempts int) time.Duration { return min(Pause<<min(attempts, 5), pauseMax) }
 
-// ReportDue reports whether a failed attempt to connect is an error in the log: the first one, and each one of a number. attempt begins
-// with 1.
-func ReportDue(attempt, each int) bool { return attempt == 1 || attempt%max(each, 1) == 0 }
+// ReportDue reports whether a failed attempt to connect is logged as an error: the first attempt, then every nth. Attempts count from 1.
+func ReportDue(attempt, n int) bool { return attempt == 1 || attempt%max(n, 1) == 0 }

@@ -376,7 +376,7 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 		replyPrefix: t.g.replyPrefix})
 	t.modes = make(map[string]string)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
-	l.Neighbour.GroupsOnly = i.GroupsOnly
+	l.Neighbour.KnowsMarksAndReports = i.GroupsOnly
 	l.OnMessage = t.refuseMessage
 	t.ready(l)
 	l.StartChecks(i.ID, i.InquiryKey, t.dialInquiry)
@@ -430,7 +430,7 @@ func (*dialect) Passes(_ *link.Link, m *delivery.Message) bool {
 	switch {
 	case m.Returned():
 		return !link.HasPrefix(m.Subject, "_R_.")
-	case m.From == nil || m.Anew():
+	case m.From == nil || m.StartsNewPath():
 		return true
 	}
 	from := link.Of(m.From)
@@ -447,7 +447,7 @@ func (t *dialect) Forwarding(_ *link.Link, name string) link.Forwarding {
 			if origin == link.Unnamed || !strings.HasPrefix(origin, link.Unnamed) {
 				return unnamed
 			}
-			return "LMSG " + origin + " " + name + " " // see link.ServerOrigin
+			return "LMSG " + origin + " " + name + " " // the origin is a leaf node
 		}
 	}
 	return f

@@ -26,7 +26,7 @@ type Info struct {
 
 	Login string `json:"peregrine_login,omitempty"` // in gossip: identifies a login that the cluster has passed, see logins.go
 
-	InquiryKey string `json:"peregrine_inquiry_key,omitempty"` // see link.Inquiry
+	InquiryKey string `json:"peregrine_inquiry_key,omitempty"` // the login for a second connection that checks this link
 }
 
 // Commands in INFO lines.

@@ -63,11 +63,11 @@ type session struct {
 	proxyKey string // of the trusted proxy that it came through
 
 	groupsOnly bool // the other server knows delivery.GroupsOnlyMark
-	chooses    bool // see letsChoose
+	chooses    bool // the hub can choose which server of this cluster serves a queue group
 
 	offer        *peers.Offer // nil unless the hub has answered one
 	answer       answer
-	domainPrefix string // see Nodes.domainPrefix
+	domainPrefix string // of the API subjects in this domain; "" unless the server replicates
 }
 
 // Accepts implements link.Dialect.
@@ -192,10 +192,10 @@ func (t *dialect) leadsOn(l *link.Link, m *delivery.Message) bool {
 		return false
 	}
 	if m.From == nil || m.From == &l.Origin {
-		return m.From == nil || m.Anew()
+		return m.From == nil || m.StartsNewPath()
 	}
 	from := link.Of(m.From)
-	if from == nil || m.Anew() {
+	if from == nil || m.StartsNewPath() {
 		return true
 	}
 	if from.FromCluster(l.Cluster) && !(j.hub && m.Imported()) {
@@ -210,7 +210,7 @@ func (t *dialect) leadsOn(l *link.Link, m *delivery.Message) bool {
 // circles reports whether m would return over l to the hub that has sent it, after an import here. If the hub has the same import, it has
 // delivered m already. If it has the opposite one, the two pass m to each other for ever. A hub without a cluster name may be any hub.
 func circles(l *link.Link, m *delivery.Message) bool {
-	if !m.Imported() || (m.Anew() && !m.IsRequest()) { // an answer is passed on once
+	if !m.Imported() || (m.StartsNewPath() && !m.IsRequest()) { // an answer is passed on once
 		return false
 	}
 	from := link.Of(m.From)

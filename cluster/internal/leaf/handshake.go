@@ -497,7 +497,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 		l.Traits = hubKind
 	}
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindLeafNode, Name: j.name, Traces: j.proto >= wire.ProtoTracing}
-	l.Neighbour.GroupsOnly = j.groupsOnly
+	l.Neighbour.KnowsMarksAndReports = j.groupsOnly
 	l.Cluster = j.cluster
 	l.Source = j.source()
 	l.Who = t.handshake.identity

@@ -322,7 +322,7 @@ func (b *Bundle) wake(conn int) {
 	l.Dispatcher.Loop.Post(l.Release)
 }
 
-// moves calls done on the link's loop. It tells whether a data connection has lately had bytes on its line.
+// moves calls done on the link's loop. It tells whether a data connection has recently had bytes on its line.
 func (b *Bundle) moves(within time.Duration, done func(moves bool)) {
 	var moves atomic.Bool
 	b.each(func(l *Link) {

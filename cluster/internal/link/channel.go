@@ -32,7 +32,7 @@ type Channel struct {
 	conn     *loop.Conn
 	process  string
 	connect  []byte
-	resent   uint32 // see loop.Conn.Retransmissions
+	resent   uint32 // the segments that the socket has retransmitted
 
 	open   atomic.Bool  // the other server reads reports
 	posted atomic.Int64 // bytes on their way to the loop

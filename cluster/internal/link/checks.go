@@ -40,7 +40,7 @@ type checks struct {
 	dial        func(*Inquiry) // nil: the other server has dialled
 	timer       loop.Timer
 	idle        bool
-	limited     bool // see loop.Conn.LimitBackoff
+	limited     bool // the socket retransmits every second
 
 	ping    uint64 // number of the PING that has no answer yet, or 0
 	sentAt  time.Duration
@@ -49,7 +49,7 @@ type checks struct {
 	longest, longestAt time.Duration // wait for an answer
 	messageAt          time.Duration // the arrival of the last message
 	inquiredAt         time.Duration
-	slowUntil          time.Duration // see slowInquiryPause
+	slowUntil          time.Duration // no further inquiry about a slow link before this time
 
 	failover  detector.Failover
 	aliveAt   time.Duration // the last sign of life of the other server
@@ -58,7 +58,7 @@ type checks struct {
 	// At the last tick.
 	bytesIn, bytesOut       uint32
 	messagesIn, messagesOut int64
-	mute                    int // see fillTicks
+	mute                    int // ticks with input and without output
 }
 
 // StartChecks watches a gateway or leaf link that this server has dialled. server is the id of the other end, and key the result of its

@@ -80,7 +80,7 @@ func (l *Link) Envelope(acc *delivery.Account) delivery.Envelope {
 	e := l.dialect.Envelope(l, acc.Name)
 	e.Account = acc
 	e.Kind = l.Traits.Type
-	e.Reports = l.Neighbour != nil && l.Neighbour.GroupsOnly // both marks came with one release
+	e.Reports = l.Neighbour != nil && l.Neighbour.KnowsMarksAndReports
 	return e
 }
 
@@ -143,7 +143,7 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 		w.m = m
 		w.plain = 0
 		w.groups = w.groups[:0]
-		if (returns || m.GroupsOnly()) && fw.l.Neighbour.GroupsOnly {
+		if (returns || m.GroupsOnly()) && fw.l.Neighbour.KnowsMarksAndReports {
 			w.groups = append(w.groups, delivery.GroupsOnlyMark)
 		}
 		d.AtMessageEnd(m, t.end)
@@ -198,7 +198,7 @@ func (fw *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
 	t.waiting = t.waiting[:len(t.waiting)-1]
 }
 
-// Admits implements delivery.Passage.
+// Admits implements delivery.BridgeLink.
 func (fw *Forwarder) Admits(m *delivery.Message, from *delivery.Account, sub *delivery.Subscription) bool {
 	return !fw.l.Conn.Gone() && fw.l.dialect.Passes(fw.l, m) && !fw.l.dialect.ImportsItself(fw.l, from, sub) &&
 		!fw.l.importedAtOrigin(m, from, sub)

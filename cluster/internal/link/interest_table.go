@@ -18,8 +18,8 @@ type InterestTable struct {
 	acc      *delivery.Account
 	stripes  atomic.Pointer[[tableStripes]tableStripe] // nil until the first subscription
 	audience atomic.Pointer[[]*Link]                   // the links that carry the account; never nil
-	version  atomic.Uint64                             // see Version
-	syncs    atomic.Uint64                             // see Registry.InterestSyncs
+	version  atomic.Uint64                             // rises when a link gets new interest
+	syncs    atomic.Uint64                             // rises before a route is sent existing subscriptions
 }
 
 // Interest is a subject, perhaps with a queue group. It does not name the account.

@@ -9,7 +9,7 @@ import "peregrine/internal/delivery"
 type interestUpdate struct {
 	table    *InterestTable
 	i        Interest
-	cluster  string // see Dialect.Weight
+	cluster  string // of the leaf nodes that the line is about; "" for all other subscribers
 	old, now Entry
 	links    []*Link // links that do not have the update yet; shared
 }

@@ -67,7 +67,7 @@ func (l *Link) FromCluster(to string) bool {
 // A request or an answer that has passed a service import counts as a message of this server.
 func leafSource(m *delivery.Message) *Link {
 	from := Of(m.From)
-	if from == nil || (from.Traits.Type != TypeLeafNode && len(from.origin) == 0) || (m.Anew() && !m.Returned()) {
+	if from == nil || (from.Traits.Type != TypeLeafNode && len(from.origin) == 0) || (m.StartsNewPath() && !m.Returned()) {
 		return nil
 	}
 	return from

@@ -209,7 +209,7 @@ func (l *Link) resumeReaders() {
 	})
 }
 
-// followsGatewayLoss reports whether a gateway link has ended lately, or l replaces one that only the other server has closed so far.
+// followsGatewayLoss reports whether a gateway link has ended recently, or l replaces one that only the other server has closed so far.
 func (l *Link) followsGatewayLoss() bool {
 	s := l.Registry
 	s.mu.Lock()

@@ -10,7 +10,7 @@ import (
 type recheck struct {
 	table   *InterestTable
 	i       Interest
-	cluster string // see Dialect.Weight
+	cluster string // of the leaf nodes that the line is about; "" for all other subscribers
 	why     change
 }
 

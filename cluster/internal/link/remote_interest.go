@@ -19,7 +19,7 @@ type remoteInterest struct {
 	// not look at numbers. plain receives the messages.
 	subjects map[uint64]struct{}
 	plain    *delivery.Subscription
-	// untimed is set if it does not matter when interest began, see Subscription.Began. Otherwise subjects is empty.
+	// untimed is set if it does not matter when interest created, see Subscription.Created. Otherwise subjects is empty.
 	untimed bool
 	// subs has all other interest. Its keys are from appendInterestKey.
 	subs   map[string]*delivery.Subscription
@@ -108,7 +108,7 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 	}
 	if isNew && judged { // Forwarder.Receive needs the subject, so this subscription is not shared
 		sub = &delivery.Subscription{
-			Via: fw, Remote: true, Subject: i.Subject, Distance: sub.Distance, Began: sub.Began, Queue: sub.Queue, SID: sub.SID, Role: sub.Role,
+			Via: fw, Remote: true, Subject: i.Subject, Distance: sub.Distance, Created: sub.Created, Queue: sub.Queue, SID: sub.SID, Role: sub.Role,
 		}
 	}
 	if judged && fw.rules.Restricted.GuardsLink(i.Subject) {
@@ -177,7 +177,7 @@ func (fw *Forwarder) hasKey(key uint64) bool {
 // subscription returns the receiver of the messages for a new remote interest.
 func (fw *Forwarder) subscription(queue, origin string) *delivery.Subscription {
 	distance := fw.l.Traits.Distance
-	began := delivery.Began(fw.l.Dispatcher.Loop.Now())
+	created := delivery.CoarseTime(fw.l.Dispatcher.Loop.Now())
 	var role delivery.StreamRole
 	if peers.IsTag(origin) {
 		role = delivery.StreamLeader
@@ -185,11 +185,13 @@ func (fw *Forwarder) subscription(queue, origin string) *delivery.Subscription {
 		distance = delivery.ViaLeaf
 	}
 	if s := fw.interest.latest; s != nil && s.Queue == queue && s.SID == origin && s.Distance == distance &&
-		(s.Began == began || distance != delivery.ViaLeaf) {
+		(s.Created == created || distance != delivery.ViaLeaf) {
 		return s
 	}
 	// SID is free in a subscription that belongs to no client.
-	fw.interest.latest = &delivery.Subscription{Via: fw, Remote: true, Distance: distance, Began: began, Queue: queue, SID: origin, Role: role}
+	fw.interest.latest = &delivery.Subscription{
+		Via: fw, Remote: true, Distance: distance, Created: created, Queue: queue, SID: origin, Role: role,
+	}
 	return fw.interest.latest
 }
 

@@ -23,7 +23,7 @@ type session struct {
 	open              bool
 	in                [peers.Lanes]inbox
 	window            congestionWindow
-	stamp, seen       uint64 // see segment
+	stamp, seen       uint64
 	seenAt            time.Duration
 	gaps              uint8
 	silent            int  // ticks since the last segment

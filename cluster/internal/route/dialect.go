@@ -203,7 +203,7 @@ func (t *dialect) Passes(_ *link.Link, m *delivery.Message) bool {
 	if !t.r.exports.Load().passes(m.Subject) || link.AskedOfAll(m) {
 		return false
 	}
-	if m.From == nil || m.Anew() || m.Stray() {
+	if m.From == nil || m.StartsNewPath() || m.Stray() {
 		return true
 	}
 	from := link.Of(m.From)

@@ -11,7 +11,7 @@
 //	lanes.go               authentication and addresses for the connections of replicated JetStream
 //	round_trip.go          waits until other servers know the interest of this one
 //	flush.go               the same for a leader transfer, also across gateways
-//	members.go             the connected servers, and those that were lost lately
+//	members.go             the connected servers, and those that were lost recently
 //	questions.go           questions of the monitor to the other servers
 //	sim*_test.go           servers with routes, gateways and leaf nodes in virtual time
 //

@@ -16,7 +16,7 @@ const (
 	lostMax = 256
 )
 
-// member is another server that has a route now, or has had one lately.
+// member is another server that has a route now, or has had one recently.
 type member struct {
 	survey.Peer
 	unnamed bool // its name is its id, so it returns under another name

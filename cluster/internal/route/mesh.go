@@ -43,7 +43,7 @@ type Mesh struct {
 	// reviewDue is set from the effect reviewLater until reviewNames.
 	reviewDue bool
 	balancer  *Dial // nil: no route is known to be a load balancer
-	searches  int   // see searchRounds
+	searches  int   // remaining reviews that dial the load balancer
 }
 
 // MeshOptions are the settings of routes.
@@ -100,7 +100,7 @@ type conn struct {
 	dial       *Dial // to repeat when the route is lost; nil: this server does not dial again
 	from       string
 	nonce      string // of the last INFO of the accepting server; it names the connection at both ends
-	dead       bool   // see link.Link.Condemned
+	dead       bool   // the detector has condemned the link, so a new one can open at once
 	account    string
 	slot       int
 	peer       *peer // nil: not registered

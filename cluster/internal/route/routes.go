@@ -59,7 +59,7 @@ type Routes struct {
 	conns            link.Set[*dialect] // conns.Mu guards the last group, too
 	registry         *link.Registry
 	group            *loop.Group
-	current          atomic.Pointer[Options] // see o
+	current          atomic.Pointer[Options] // replaced as a whole by a reload
 	limits           atomic.Pointer[loop.Limits]
 	listener         *loop.Listener
 	imports, exports atomic.Pointer[rule]
@@ -321,7 +321,7 @@ func (r *Routes) join(l *link.Link, t *dialect, j *Joined) {
 	}
 	t.joined.Store(j)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindRoute, Name: j.Peer.Name, Traces: j.Peer.Proto >= wire.ProtoTracing, ID: l.Conn.ID(),
-		StreamTags: j.Peer.StreamTags, Replicates: j.Peer.PeerProtocol != 0, GroupsOnly: j.Peer.GroupsOnly}
+		StreamTags: j.Peer.StreamTags, Replicates: j.Peer.PeerProtocol != 0, KnowsMarksAndReports: j.Peer.GroupsOnly}
 	l.Dispatcher.Loop.Cancel(&t.timer)
 	l.StartPing(r.o().PingInterval, r.o().MaxPingsOut)
 	if r.registry.Supercluster() != nil {

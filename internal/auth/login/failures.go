@@ -25,7 +25,7 @@ type failures struct {
 // origin identifies the source of logins: an address, or an address together with
 // a user name.
 type origin struct {
-	address netip.Addr // see fair.Site
+	address netip.Addr // for IPv6, that of the /64 network
 	name    uint64     // hash of the user name; 0 stands for the address as a whole
 }
 

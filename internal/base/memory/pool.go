@@ -10,7 +10,7 @@ type Pool struct {
 	budget *Budget
 	use    Use
 	used   atomic.Int64
-	most   atomic.Int64 // see Cap
+	most   atomic.Int64 // replaces the usual ceiling in tests; 0: none
 	peak   atomic.Int64 // of used since Budget.Observe; concurrent changes can leave it too low
 	exempt atomic.Bool
 	_      [20]byte

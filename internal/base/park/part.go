@@ -37,7 +37,7 @@ type part struct {
 	ended    chan struct{}
 	readable atomic.Bool
 	due      atomic.Int64 // end of its wait; 0: none
-	debtEnds atomic.Int64 // see longRun
+	debtEnds atomic.Int64 // the time at which its long runs are paid off
 
 	// Owned by the goroutine that runs the part, or that has ended its wait.
 	yield       func(request) bool

@@ -50,9 +50,9 @@ type Tracker struct {
 	count  atomic.Uint64
 	failed atomic.Bool
 
-	receiver atomic.Uint64 // see Receiver
+	receiver atomic.Uint64 // the connection or link that has taken the newest message; 0 if several could have
 
-	copiedFrom, copiedTo atomic.Uint64 // see Copied
+	copiedFrom, copiedTo atomic.Uint64 // the newest range of messages with several receivers
 
 	reportedFrom atomic.Uint64 // the result of Reported plus one; 0: none
 }

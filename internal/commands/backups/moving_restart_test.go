@@ -82,7 +82,7 @@ func TestLettersInARecoveringStreamAreNeverLost(t *testing.T) {
 	s.restartWithFrequentRounds().losesNoJob()
 }
 
-// redriveAfterLastPoint suspends the backup and redrives a letter. It returns the last point of JOBS.
+// redriveAfterLastPoint suspends the backup and redrives a dead letter. It returns the last point of JOBS.
 func (s *site) redriveAfterLastPoint() *backuprepo.Point {
 	letters := s.backUpOneLetter()
 	s.suspendBackup()
@@ -111,7 +111,7 @@ func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
 	}
 }
 
-// The upload of the letters lasts for many points of the jobs.
+// The upload of the dead letters lasts for many points of the jobs.
 func TestLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()

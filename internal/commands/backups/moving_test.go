@@ -116,7 +116,7 @@ func TestCirclingLettersAreNeverLost(t *testing.T) {
 	s.losesNoJob()
 }
 
-// The stream is so much larger than the rate that its point comes in a later index than that of the letters.
+// The stream is so much larger than the rate that its point comes in a later index than that of the dead letters.
 func TestRedrivenLetterIsNeverLost(t *testing.T) {
 	t.Parallel()
 	b, settings := newPlace()
@@ -211,7 +211,7 @@ func TestLettersOfAFormerConsumerAreNeverLost(t *testing.T) {
 	}
 }
 
-// The point that follows a change of the setting may lack jobs that have become letters before.
+// The point that follows a change of the setting may lack jobs that have become dead letters before.
 func TestFormerDeadLettersStayATarget(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()

@@ -175,7 +175,7 @@ func (s *source) sendMessages(ctx context.Context, add func(func([]byte) []byte)
 	})
 }
 
-// The consumers of a copy must not reach the workers and the letters of the original.
+// The consumers of a copy must not reach the workers and the dead letters of the original.
 var pausedForGood = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 const deadLetters = "peregrine.dead_letters"

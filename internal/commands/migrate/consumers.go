@@ -31,9 +31,9 @@ type consumerPlan struct {
 	counted       int  // messages of info.NumRedelivered that are identified
 	uncounted     bool // some pending messages may be among the others
 	refused       int  // pending messages with a NAK that may have caused a redelivery
-	outsideFilter bool // see underEarlierFilter
+	outsideFilter bool // it has pending messages that its filter does not match
 	unmatched     bool // derive has used messages that the filter does not match
-	assumesFilter bool // see doubtPending
+	assumesFilter bool // an earlier filter may have matched its pending messages
 }
 
 func (p *consumerPlan) lose(format string, args ...any) {

@@ -24,14 +24,14 @@ type streamCopy struct {
 	copied   bool // this run has completed it
 	restarts int
 
-	// See observe and verify.
+	// Messages that the source server itself writes to the stream.
 	ownAdvisories bool       // the stream stores the advisories about this command's requests
 	lastOfOthers  uint64     // the sequence of the last other message
 	repeating     seqset.Set // the held messages that are repeating schedules
 	verifiedTo    uint64     // a sequence
 	verified      uint64     // messages
 
-	// See settle.
+	// The confirmed end of the copy.
 	cut               cut
 	leaderBeforeClose string
 	stalePulls        map[string]bool // the consumers that had pull requests after the client check
@@ -43,7 +43,7 @@ type streamCopy struct {
 	next   uint64     // the first sequence that was not read
 	held   seqset.Set // the messages that the target has
 
-	alteredSubjects bool // see readExactly
+	alteredSubjects bool // a subject is not UTF-8, so only a snapshot has it exactly
 	largest         int  // bytes of a message; see measureForNATS
 	firstTTL        time.Time
 
@@ -52,7 +52,7 @@ type streamCopy struct {
 	searches     map[string]*search // by filter
 	replacements replacements
 
-	firstInfos map[string]*api.ConsumerInfo // see trackFilter
+	firstInfos map[string]*api.ConsumerInfo // the first info of each consumer with its current filter
 
 	sourced  *natsstate.Sources
 	planned  *plan  // nil until the consumers were looked at

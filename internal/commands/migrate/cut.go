@@ -49,7 +49,7 @@ func (m *migration) settle(patience time.Duration) error {
 			return m.refuse(m.plannedLosses())
 		}
 		m.Waiting("changes to end in " + m.qualify(some(changing)))
-		if err := m.clientCheck.check(); err != nil { // see recordedCopy.wasInFlight
+		if err := m.clientCheck.check(); err != nil { // otherwise a client may have written after the cut
 			return err
 		}
 	}

@@ -101,8 +101,8 @@ type migration struct {
 	toNATS        atomic.Bool   // the target has turned out to be nats-server
 	takesFeeds    atomic.Bool   // or to be Peregrine
 	toCluster     bool          // detectNATSCluster has found a clustered JetStream
-	detecting     sync.Mutex    // see openFeed
-	restoring     sync.Mutex    // see runRestore
+	detecting     sync.Mutex    // lets the first feed detect the kind of server alone
+	restoring     sync.Mutex    // allows one restore at a time
 	pause         pause
 	mqtt          mqttState
 	snapshots     chan struct{} // has an element for each open snapshot of messages

@@ -35,7 +35,7 @@ type conversion struct {
 	cluster *natsstore.Cluster
 	member  *storedir.Member
 
-	skipsNoted sync.Once // see noteSkips
+	skipsNoted sync.Once // for the note on positions that old state files lack
 
 	mu          sync.Mutex // guards the fields below, and the calls of Found and Progress
 	report      Report

@@ -27,7 +27,7 @@ type Catalog struct {
 	runs       map[Key][]*run
 	cut        map[Key]bool // Streams lacks older points that Selected has taken
 
-	copies    []object // see listCopies
+	copies    []object // the originals of all copies, ordered by name
 	recovered map[string]bool
 }
 

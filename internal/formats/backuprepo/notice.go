@@ -139,7 +139,7 @@ func (list notices) cover(n *notice) bool {
 // health is a table's knowledge of damage. It outlasts a reload of the heads.
 type health struct {
 	notices   notices
-	damaged   map[chain]int64 // see endedChain.soundAt
+	damaged   map[chain]int64 // the time of each chain's last restore point before the damage
 	requested map[chain]bool
 	// suspects has the objects that looked damaged since the last audit. The name is empty for an unknown index.
 	suspects map[string]bool

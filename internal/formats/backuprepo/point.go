@@ -82,8 +82,8 @@ type Witness struct {
 // A Target is a stream to which a point has handed messages over. Created and Last tell how far it was after the point. Time is
 // that of the last point for which a consumer or a configuration has named it.
 //
-// With Returned, the messages are letters that have gone back to a consumer of the target, which has last taken some at Time, by
-// the clock of its own leader. A new leader that does not know who has taken letters writes no key, and LastUnknown.
+// With Returned, the messages are dead letters that have gone back to a consumer of the target, which has last taken some at Time, by
+// the clock of its own leader. A new leader that does not know who has taken dead letters writes no key, and LastUnknown.
 //
 // With Unavailable, the target has not answered for more than a round. Created and Last are then those of its newest point, which
 // may lack the last messages that it took. Version 0.2.0 ignores this flag.
@@ -96,7 +96,7 @@ type Target struct {
 	Leadership    [2]uint64 // of the target at Time: generation and term; only with Returned
 }
 
-// returnedAfter reports whether the target has taken the letters after one of its points. The clocks of two leaders may differ, so
+// returnedAfter reports whether the target has taken the dead letters after one of its points. The clocks of two leaders may differ, so
 // terms decide if both are from the same stream. A stream gets its first term when it first moves. owner is that of the point that has t.
 func (t *Target) returnedAfter(p *Point, owner uint64) bool {
 	sameStream := t.Leadership[1] != 0 && p.Owner == owner && p.Created <= t.Time
@@ -112,7 +112,7 @@ func (t *Target) returnedAfter(p *Point, owner uint64) bool {
 // SkewMax is the largest difference between the clocks of two servers that a backup allows for.
 const SkewMax = time.Minute
 
-// orderedByClocks reports whether only the clocks of different servers say that a point has the returned letters. That is so if the
+// orderedByClocks reports whether only the clocks of different servers say that a point has the returned dead letters. That is so if the
 // target seems to be created after the return, because the terms of two streams cannot be compared.
 func (t *Target) orderedByClocks(p *Point, owner uint64) bool {
 	inCluster := p.Leadership[0] != 0

@@ -443,7 +443,7 @@ func TestChooseKeepsMovingMessages(t *testing.T) {
 	point(30, "jobs", 1, needs("dlq", LastUnknown))
 	f(30, "dlq@21 jobs@20")
 
-	// Letters go back. The step back of one stream causes that of the other.
+	// Dead letters go back. The step back of one stream causes that of the other.
 	point(40, "jobs", 1, needs("dlq", 6))
 	point(50, "dlq", 1, returned(45))
 	f(50, "dlq@21 jobs@20")

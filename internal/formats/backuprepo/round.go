@@ -10,7 +10,7 @@ type Writer struct {
 	ID, Owner uint64
 
 	round  uint64
-	stored [2]string // see Stored
+	stored [2]string // the names of the writer's newest index and of the one before it
 	// unsure is a round whose index may or may not be stored. It is written again before the next round begins, so the points
 	// of a writer never fork.
 	unsure *Round
@@ -20,7 +20,7 @@ type Writer struct {
 type Round struct {
 	*Packer
 	writer   *Writer
-	previous string // see index
+	previous string // the name of the index before this one
 	points   coder  // the encoded points, which take less memory than their values
 	heads    []*Head
 	resumes  bool

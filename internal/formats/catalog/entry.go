@@ -44,7 +44,7 @@ type Consumer[Config any] struct {
 
 // Source identifies the source whose position a consumer of the engine stores.
 type Source struct {
-	Index    string `json:"index"` // see origin.IndexName
+	Index    string `json:"index"` // identifies the source in the headers of copied messages
 	Identity string `json:"identity,omitempty"`
 }
 

@@ -23,7 +23,7 @@ type Host interface {
 // Settings are the present options of the server.
 type Settings struct {
 	AllowedOrigins []string
-	AllowedHosts   []string // see rebinding.Allows
+	AllowedHosts   []string // the only accepted values of the Host header, if set
 	PassHeaders    []string
 	Cookies        Cookies
 	CalloutHeaders []string

@@ -25,7 +25,7 @@ type exchange struct {
 	caller       *caller // nil before the login of a short exchange
 	reserved     reservation
 	reservedKeys reservation // of a listing
-	state        int64       // see addState
+	state        int64       // bytes that the budget counts until the exchange ends
 	bodyRead     bool
 }
 

@@ -155,7 +155,7 @@ func (x *exchange) reserveResponse(bytes int64) bool {
 
 // reserveBody waits for the memory of a request's body.
 func (x *exchange) reserveBody(size int64) error {
-	sharesWindow := x.r.ProtoMajor > 1 && !x.api.memory.budget.Hard() // see Within
+	sharesWindow := x.r.ProtoMajor > 1 && !x.api.memory.budget.Hard() // a waiting request would block the others of its connection
 	if size <= smallBody || sharesWindow {
 		return nil
 	}

@@ -17,7 +17,7 @@ type Session interface {
 	// Login logs the client in. It calls Conn.LoggedIn, now or later, or closes the connection. The client is held meanwhile.
 	Login(user, password string)
 	Limits() Limits
-	// Spend counts a published message against the limits of rate. It may hold the client.
+	// Spend counts a published message against the rate limits. It may hold the client.
 	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
@@ -71,7 +71,7 @@ type Conn struct {
 	// Owned by the runner's loop.
 	staged     int // bytes that the broker has sent in the step stagedStep
 	stagedStep uint64
-	parked     []event // see receipts.admit
+	parked     []event // events that the broker must not get yet
 
 	// Owned by the connection's loop.
 	parser       mqtt.Parser
@@ -80,12 +80,12 @@ type Conn struct {
 	closing      bool
 	parsing      bool // Data is running
 	assignedID   bool
-	v31          bool // see mqtt.Login
+	v31          bool // the client speaks MQTT 3.1
 	bridge       bool
 	deaf         bool // the client gets no more messages, see StopReceiving
 	revoked      bool // a DISCONNECT has dropped the will
 	wantsInbox   bool
-	resuming     bool   // see resumePublishes
+	resuming     bool   // held until the messages that it has left with nats-server are published
 	complained   bool   // the log has a line about a refused filter of the last packet
 	expiry       uint32 // of the session, in seconds
 	keepAlive    time.Duration
@@ -93,8 +93,8 @@ type Conn struct {
 	paidAt       int64 // loop time at which the rate limit has paid the debt that it had at the CONNACK
 	timer        loop.Timer
 	aliases      [][]byte // the subject of each topic alias
-	state        int      // see addState
-	fencingToken string   // see broker.Resumed
+	state        int      // bytes that the budget counts until the connection ends
+	fencingToken string   // added to its messages, so that late ones can be dropped
 	received     broker.IDSet
 	keys         broker.Keys
 	suspended    map[string]broker.Subscription // filters of the session that the connection may not have

@@ -26,7 +26,7 @@ import (
 // pressure is the state of that wait.
 type pressure struct {
 	fromLink    atomic.Bool // a link has brought a message for the full broker
-	peersBehind atomic.Bool // see broker.Broker.PeersBehind
+	peersBehind atomic.Bool // publishers have to wait for another broker
 	stalled     atomic.Bool // links do not wait, see progress
 
 	// Owned by the runner's loop.

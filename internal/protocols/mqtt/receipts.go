@@ -52,7 +52,7 @@ type pendingShare struct {
 // receiverName names a stream or, without one, the sessions of an account.
 type receiverName struct{ account, stream string }
 
-// receiverState describes a receiver that has lately taken shares.
+// receiverState describes a receiver that has recently taken shares.
 type receiverState struct {
 	heardAt        int64 // of its last outcome or timeout
 	lastIssued     int64 // of the message with that outcome

@@ -23,20 +23,20 @@ type runner struct {
 
 	// Any goroutine.
 	settings     atomic.Pointer[broker.Settings]
-	mark         atomic.Pointer[string] // see broker.Broker.KeptMark
+	mark         atomic.Pointer[string] // the value of the header Nmqtt-Kept; "" if messages need none
 	imports      atomic.Pointer[broker.Imports]
-	restricted   atomic.Bool // see broker.Broker.Restricted
+	restricted   atomic.Bool // a session may get only some messages of its shared subscriptions
 	lagging      atomic.Bool // an exporter does not wait for the sessions, see receipts
 	sessions     atomic.Int64
 	cost         memory.Counter // of the unfinished events
-	queued       memory.Counter // see broker.Broker.QueuedBytes
+	queued       memory.Counter // messages that wait for unstored sessions or for JetStream
 	replyBytes   memory.Counter
-	clean        memory.Counter // see broker.Broker.CleanBytes
+	clean        memory.Counter // the memory of clean sessions
 	work         atomic.Int64   // events and wills that wait, plus 1 if the broker is not idle
 	retired      atomic.Bool    // the account is gone, so timers run only for unfinished events
 	dropped      atomic.Int64   // messages of other servers
 	retaining    atomic.Int64   // unfinished messages with RETAIN
-	readDeadline atomic.Int64   // see broker.Broker.ReadDeadline
+	readDeadline atomic.Int64   // the connections may be read until then; 0: no limit
 	queues       atomic.Pointer[broker.Queues]
 
 	// arriving has the jobs that the publication of each loop is about to post. Each loop owns its element.

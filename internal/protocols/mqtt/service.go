@@ -45,7 +45,7 @@ type Service struct {
 	started time.Time
 	index   sync.Map // a copy of runners for the loops
 
-	unstored atomic.Int64 // see lossReport
+	unstored atomic.Int64 // acknowledged messages that a receiver has not stored
 	lastLoss atomic.Pointer[lastLoss]
 
 	backlogBytes memory.Counter // of all backlogs; the buffer of its socket bounds each one

@@ -33,7 +33,7 @@ type ticks struct {
 	newlyThrottled time.Duration // since the tick before
 	pause          time.Duration // until the next tick; 0 before the first one
 	alertUntil     time.Time
-	traffic        int64 // see Recorder.traffic
+	traffic        int64 // changes with each incoming message
 	servingUntil   time.Time
 }
 

@@ -24,9 +24,9 @@ type JetStream struct {
 	// LostMessages and Rescues count the data that the server has given up since its start.
 	LostMessages, Rescues uint64
 	// These count since the start, for all consumers and sources that the server has led. See port.Losses.
-	StoredLetters, LostLetters, DiscardedLetters, MissedCopies uint64
+	StoredDeadLetters, LostDeadLetters, DiscardedDeadLetters, MissedCopies uint64
 
-	DroppedMessages uint64 // see port.Drops
+	DroppedMessages uint64 // by streams, without an error for the publisher
 	// DamagedFiles counts the reports of damage on disk, and ReadErrors the reads of blocks that have failed with an I/O error.
 	DamagedFiles, ReadErrors uint64
 
@@ -203,16 +203,16 @@ type PendingMessage struct {
 
 // Queue has the figures of a consumer with order by key or dead letters.
 type Queue struct {
-	Ordered, Letters bool
-	Deferred         uint64
-	StuckKey         string // the key at its limit that has waited for the longest time; empty: there is none
-	StuckSince       int64  // Unix nanoseconds
-	StuckSeq         uint64 // the oldest pending message of that key
-	StuckOnLetter    bool   // that message waits to become a letter
+	Ordered, DeadLetters bool
+	Deferred             uint64
+	StuckKey             string // the key at its limit that has waited for the longest time; empty: there is none
+	StuckSince           int64  // Unix nanoseconds
+	StuckSeq             uint64 // the oldest pending message of that key
+	StuckOnDeadLetter    bool   // that message waits to become a dead letter
 
-	LettersWaiting             int
-	LettersStored, LettersLost uint64
-	Refusal                    string // why letters wait; empty: the target takes them
+	DeadLettersWaiting                 int
+	DeadLettersStored, DeadLettersLost uint64
+	Refusal                            string // why dead letters wait; empty: the target takes them
 }
 
 // KeyWait returns the time for which StuckKey has kept messages deferred, or 0.

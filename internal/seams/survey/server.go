@@ -67,10 +67,10 @@ type Budget struct {
 	Uses []memory.Usage `json:"uses"`
 	// LiveHeap is from the last garbage collection, like the use "unaccounted". An embedded server has 0 for both.
 	LiveHeap int64 `json:"live_heap"`
-	Pauses   int64 `json:"pauses"` // see machine.NearlyFull
+	Pauses   int64 `json:"pauses"` // of publishers, because the container's memory was nearly full
 }
 
-// ClientAccess has the figures of the HTTP API, of OpenID Connect tokens, of limits of rate and of certificates.
+// ClientAccess has the figures of the HTTP API, of OpenID Connect tokens, of rate limits and of certificates.
 type ClientAccess struct {
 	// These say which parts are configured.
 	HTTP       bool `json:"http"`
@@ -207,7 +207,7 @@ type Conn struct {
 	RTT                          time.Duration
 	Pending, Stalls              int64
 	RatePauses                   int64
-	Slowed                       bool // by a limit of rate, now
+	Slowed                       bool // by a rate limit, now
 	Loop, Subscriptions          int32
 	Traffic
 

@@ -38,7 +38,7 @@ func (r Result) String() string {
 type run struct {
 	World
 	operator   operator
-	probes     [Servers]Conn // see awaitInterest
+	probes     [Servers]Conn // publish until the interest of a new client has arrived
 	inboxes    int
 	streams    []*stream
 	publishers []*publisher

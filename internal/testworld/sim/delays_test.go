@@ -80,7 +80,7 @@ func (c *scene) storedOnce(senders []*onceSender, complete bool) {
 	for _, s := range senders {
 		sent, acked = sent+len(s.seqs), acked+s.collect()
 	}
-	stored := int(info.State.Msgs) - 1 // see leadWithMessage
+	stored := int(info.State.Msgs) - 1 // without the message of the setup
 	c.require(acked <= stored && stored <= sent && (!complete || acked == sent), "sent %d, acknowledged %d, stored %d", sent, acked, stored)
 }
 

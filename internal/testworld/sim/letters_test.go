@@ -10,7 +10,7 @@ import (
 func TestLetterWaitsUntilItsFailureIsSafe(t *testing.T) { play(t, 3, 3, failWhileDisksWait) }
 
 // failWhileDisksWait terminates a message that no replica can record as failed yet. After a crash the message would be delivered again,
-// so its letter must not leave. Random runs hardly show this, because the letter would have to be stored before the failure is.
+// so its dead letter must not leave. Random runs hardly show this, because the dead letter would have to be stored before the failure is.
 func failWhileDisksWait(c *scene) {
 	c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
 	c.call("STREAM.CREATE.JOBS", `{"name":"JOBS","num_replicas":3}`, nil)

@@ -25,9 +25,9 @@ type Config struct {
 	Directory func() *account.Directory           // the present one
 	Account   func(name string) *delivery.Account // nil: there is none
 	JetStream func(*delivery.Account) bool        // reports whether the account has JetStream on this server
-	Flush     func(*delivery.Account, func())     // see mqtt.Config.Flush
+	Flush     func(*delivery.Account, func())     // calls back when other servers have handled all earlier output
 
-	KeepSessions func(bytes int64) (full bool) // see mqtt.Config
+	KeepSessions func(bytes int64) (full bool) // takes the memory of all sessions; stored ones must not grow if full
 }
 
 // Options are the fields of server.MQTTOptions that do not concern the login, with their defaults. They are immutable.

@@ -20,7 +20,7 @@ func (c *checkup) checkIssuers() {
 	}
 }
 
-// checkSlowed names the first few clients that a limit of rate slows.
+// checkSlowed names the first few clients that a rate limit slows.
 func (c *checkup) checkSlowed() {
 	const link, advice = "#/connections?sort=-rate_pauses", "Make the client publish less, or raise its entry of rate_limits."
 	slowed := 0
@@ -36,10 +36,10 @@ func (c *checkup) checkSlowed() {
 		if conn.User != "" {
 			user = " of user " + sample.Text(conn.User)
 		}
-		c.of("rate_limit").warn(link, advice, "Client %s%s is slowed by a limit of rate",
+		c.of("rate_limit").warn(link, advice, "Client %s%s is slowed by a rate limit",
 			cmp.Or(sample.Text(conn.Name), fmt.Sprint("#", conn.ID)), user)
 	}
 	if slowed > listedMax {
-		c.of("rate_limit").warn(link, advice, "In all, %d clients are slowed by limits of rate", slowed)
+		c.of("rate_limit").warn(link, advice, "In all, %d clients are slowed by rate limits", slowed)
 	}
 }

@@ -42,7 +42,7 @@ type report struct {
 type Board struct {
 	sampler  *sample.Sampler
 	observer observer
-	stopping atomic.Bool // see stopAnswer.Stopping
+	stopping atomic.Bool // this server is checking its own stop, or has decided to stop
 }
 
 // New returns a board for the server of a sampler.

@@ -29,7 +29,7 @@ type checkup struct {
 	open       sample.Result[[]survey.Conn]
 	streams    sample.Result[*survey.JetStream]
 	peers      []survey.Peer
-	configured int // see sample.Source.Members
+	configured int // the number of servers in the configured routes
 	changes
 
 	findings []survey.Finding

@@ -44,7 +44,7 @@ func (c *checkup) checkConsumers(js *survey.JetStream) {
 	c.checkStalled(js)
 	c.checkGivenUp(js)
 	c.checkKeys(js)
-	c.checkLetters(js)
+	c.checkDeadLetters(js)
 }
 
 func (c *checkup) checkStalled(js *survey.JetStream) {
@@ -67,7 +67,7 @@ func (c *checkup) checkStalled(js *survey.JetStream) {
 // checkGivenUp leaves out the consumers that keep such messages as dead letters.
 func (c *checkup) checkGivenUp(js *survey.JetStream) {
 	found := consumersWhere(js, func(x *survey.Consumer) bool {
-		return x.GaveUpLately(c.streams.At) && (x.Queue == nil || !x.Queue.Letters)
+		return x.GaveUpLately(c.streams.At) && (x.Queue == nil || !x.Queue.DeadLetters)
 	})
 	if len(found) == 0 {
 		return
@@ -86,7 +86,7 @@ func (c *checkup) checkKeys(js *survey.JetStream) {
 	}
 	r := slices.MinFunc(stuck, func(a, b consumerOf) int { return cmp.Compare(a.Queue.StuckSince, b.Queue.StuckSince) })
 	advice := fmt.Sprintf("Its message %d is not acknowledged. Look at the worker, or set max_deliver and dead letters.", r.Queue.StuckSeq)
-	if r.Queue.StuckOnLetter {
+	if r.Queue.StuckOnDeadLetter {
 		advice = fmt.Sprintf("Its message %d waits to become a dead letter. Look at the target.", r.Queue.StuckSeq)
 	}
 	list := listConsumers(stuck, func(x consumerOf) string {
@@ -97,7 +97,7 @@ func (c *checkup) checkKeys(js *survey.JetStream) {
 		"Key %s is stuck in consumer %s of stream %s%s", sample.Text(r.Queue.StuckKey), r.Name, r.stream.Name, andMore(len(stuck)))
 }
 
-func (c *checkup) checkLetters(js *survey.JetStream) {
+func (c *checkup) checkDeadLetters(js *survey.JetStream) {
 	refused := consumersWhere(js, func(x *survey.Consumer) bool { return x.Queue != nil && x.Queue.Refusal != "" })
 	if len(refused) == 0 {
 		return
@@ -105,6 +105,6 @@ func (c *checkup) checkLetters(js *survey.JetStream) {
 	r := refused[0]
 	list := listConsumers(refused, func(x consumerOf) string { return sample.Text(x.Queue.Refusal) })
 	c.of("dead_letters").about(list).warn(linkTo("consumers", r.Name), "The consumer stops at max_ack_pending.",
-		"%s in consumer %s of stream %s%s", counted(r.Queue.LettersWaiting, "dead letter waits", "dead letters wait"), r.Name, r.stream.Name,
+		"%s in consumer %s of stream %s%s", counted(r.Queue.DeadLettersWaiting, "dead letter waits", "dead letters wait"), r.Name, r.stream.Name,
 		andMore(len(refused)))
 }

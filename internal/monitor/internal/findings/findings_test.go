@@ -144,7 +144,7 @@ func TestFindings(t *testing.T) {
 	finds("Consumer lately of stream S has given up messages;", func(s *source) {
 		now := time.Now().UnixNano()
 		s.js.Streams = []survey.Stream{{Name: "S", Consumers: []survey.Consumer{{Name: "earlier", GivenUp: 1, GaveUpAt: now - int64(time.Hour)},
-			{Name: "keeps", GivenUp: 1, GaveUpAt: now, Queue: &survey.Queue{Letters: true}}, {Name: "lately", GivenUp: 1, GaveUpAt: now}}}}
+			{Name: "keeps", GivenUp: 1, GaveUpAt: now, Queue: &survey.Queue{DeadLetters: true}}, {Name: "lately", GivenUp: 1, GaveUpAt: now}}}}
 	})
 	finds("Stored messages may have been lost;", func(s *source) { s.js.Rescues = 1 })
 	finds("Stream ALL copies nothing from shop OUT, and 1 more;", func(s *source) {
@@ -160,7 +160,7 @@ func TestFindings(t *testing.T) {
 	finds("!The server has reached max_connections;There was a slow consumer in the last minutes;", func(s *source) {
 		s.counters.SlowConsumers, s.server.Connections = 1, 10
 	})
-	finds("Client shop of user ann is slowed by a limit of rate;", func(s *source) {
+	finds("Client shop of user ann is slowed by a rate limit;", func(s *source) {
 		s.conns = []survey.Conn{{ID: 3, RatePauses: 9}, {ID: 4, Name: "shop", User: "ann", Slowed: true}}
 	})
 	finds("!There are no keys of OIDC issuer a;The keys of OIDC issuer b cannot be fetched;", func(s *source) {

@@ -10,14 +10,14 @@ import (
 )
 
 var accessMetrics = group[*survey.ClientAccess]{
-	title: "HTTP, tokens and limits of rate",
+	title: "HTTP, tokens and rate limits",
 	rows:  func(s *scrape, add func(*survey.ClientAccess, ...string)) { add(&s.server.ClientAccess) },
 	metrics: []metric[*survey.ClientAccess]{
 		gauge("peregrine_http_open_events", "Open responses with server-sent events. Absent without http_api.",
 			func(d *survey.ClientAccess) float64 { return when(d.HTTP, float64(d.OpenEvents)) }),
 		counter("peregrine_oidc_refused_tokens_total", "Refused OpenID Connect tokens. Absent without oidc.",
 			func(d *survey.ClientAccess) float64 { return when(d.OIDC, float64(d.RefusedTokens)) }),
-		counter("peregrine_slowed_clients_total", "Connections that have been over a limit of rate. Absent without rate_limits.",
+		counter("peregrine_slowed_clients_total", "Connections that have been over a rate limit. Absent without rate_limits.",
 			func(d *survey.ClientAccess) float64 { return when(d.RateLimits, float64(d.SlowedClients)) }),
 		counter("peregrine_lost_input_bytes_total",
 			"Bytes of throttled clients, or of MQTT connections that were taken over, that arrived but were never read.",
@@ -46,7 +46,7 @@ var issuerMetrics = group[survey.Issuer]{
 }
 
 var slowedMetrics = group[*survey.Conn]{
-	title:  "Each client that a limit of rate slows now",
+	title:  "Each client that a rate limit slows now",
 	labels: []string{"cid", "name", "account", "user"},
 	rows: func(s *scrape, add func(*survey.Conn, ...string)) {
 		for _, c := range s.slowed {

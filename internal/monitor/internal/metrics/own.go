@@ -226,12 +226,12 @@ var storageMetrics = group[storage]{
 			"after a rescue, the loss of most replicas or of the only one, damage in the log, or a contradiction between replicas.",
 			func(s storage) float64 { return float64(s.Value.Rescues) }),
 		counter("peregrine_dead_letters_stored_total", "Dead letters of all consumers that their targets have stored.",
-			func(s storage) float64 { return float64(s.Value.StoredLetters) }),
+			func(s storage) float64 { return float64(s.Value.StoredDeadLetters) }),
 		counter("peregrine_dead_letters_lost_total", "Failed messages of all consumers that have ended without their dead letter.",
-			func(s storage) float64 { return float64(s.Value.LostLetters) }),
-		counter("peregrine_dead_letters_discarded_total", "Letters that a limit or a purge has removed from their target, "+
-			"and letters and returned messages that were deleted with their consumer or stream.",
-			func(s storage) float64 { return float64(s.Value.DiscardedLetters) }),
+			func(s storage) float64 { return float64(s.Value.LostDeadLetters) }),
+		counter("peregrine_dead_letters_discarded_total", "Dead letters that a limit or a purge has removed from their target, "+
+			"and dead letters and returned messages that were deleted with their consumer or stream.",
+			func(s storage) float64 { return float64(s.Value.DiscardedDeadLetters) }),
 		counter("peregrine_messages_dropped_total", "Messages that a stream has not stored or not republished, "+
 			"and whose publisher has got no error.",
 			func(s storage) float64 { return float64(s.Value.DroppedMessages) }),
@@ -258,7 +258,7 @@ var storageMetrics = group[storage]{
 			func(s storage) float64 {
 				return overConsumers(func(most float64, c *survey.Consumer) float64 { return max(most, c.Queue.KeyWait(s.At).Seconds()) })(s)
 			}),
-		gauge("peregrine_consumers_dead_letters_refused", "Consumers whose target refuses letters or is gone, also those without series.",
+		gauge("peregrine_consumers_dead_letters_refused", "Consumers whose target refuses dead letters or is gone, also those without series.",
 			overConsumers(func(sum float64, c *survey.Consumer) float64 {
 				return sum + truth(c.Queue != nil && c.Queue.Refusal != "")
 			})),

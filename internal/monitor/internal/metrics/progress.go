@@ -60,15 +60,15 @@ var progressMetrics = group[consumerRow]{
 			ofKeys(func(c consumerRow) float64 { return float64(c.Queue.Deferred) })),
 		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key at its limit has kept messages deferred.",
 			ofKeys(func(c consumerRow) float64 { return c.Queue.KeyWait(*c.at).Seconds() })),
-		gauge("peregrine_consumer_dead_letters_waiting", "Failed messages whose letters are not stored yet. Absent without dead letters.",
-			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersWaiting) })),
-		gauge("peregrine_consumer_dead_letters_refused", "1 while the target refuses letters or is gone. The log and the dashboard say why.",
-			ofLetters(func(q *survey.Queue) float64 { return truth(q.Refusal != "") })),
-		counter("peregrine_consumer_dead_letters_stored_total", "Letters that the target has stored.",
-			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersStored) })),
+		gauge("peregrine_consumer_dead_letters_waiting", "Failed messages whose dead letters are not stored yet. Absent without dead letters.",
+			ofDeadLetters(func(q *survey.Queue) float64 { return float64(q.DeadLettersWaiting) })),
+		gauge("peregrine_consumer_dead_letters_refused", "1 while the target refuses dead letters or is gone. The log and the dashboard say why.",
+			ofDeadLetters(func(q *survey.Queue) float64 { return truth(q.Refusal != "") })),
+		counter("peregrine_consumer_dead_letters_stored_total", "Dead letters that the target has stored.",
+			ofDeadLetters(func(q *survey.Queue) float64 { return float64(q.DeadLettersStored) })),
 		counter("peregrine_consumer_dead_letters_lost_total",
-			"Failed messages without a letter: their stream has removed them, or a reset or the setting false has given them up.",
-			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersLost) })),
+			"Failed messages without a dead letter: their stream has removed them, or a reset or the setting false has given them up.",
+			ofDeadLetters(func(q *survey.Queue) float64 { return float64(q.DeadLettersLost) })),
 	},
 }
 
@@ -82,10 +82,10 @@ func ofKeys(value func(consumerRow) float64) func(consumerRow) float64 {
 	}
 }
 
-// ofLetters makes a figure absent for a consumer without dead letters.
-func ofLetters(value func(*survey.Queue) float64) func(consumerRow) float64 {
+// ofDeadLetters makes a figure absent for a consumer without dead letters.
+func ofDeadLetters(value func(*survey.Queue) float64) func(consumerRow) float64 {
 	return func(c consumerRow) float64 {
-		if c.Queue == nil || !c.Queue.Letters {
+		if c.Queue == nil || !c.Queue.DeadLetters {
 			return when(false, 0)
 		}
 		return value(c.Queue)

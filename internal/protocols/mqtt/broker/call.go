@@ -34,7 +34,7 @@ func (cs *calls) alive(boot string) bool {
 	return r != nil && !cs.liveness.quiet(r)
 }
 
-// others returns the brokers that were heard lately. A quiet one may only be slow, so it comes last. The others begin at a random one.
+// others returns the brokers that were heard recently. A quiet one may only be slow, so it comes last. The others begin at a random one.
 func (cs *calls) others() []string {
 	var alive, quiet []string
 	for _, boot := range slices.Sorted(maps.Keys(cs.liveness.remotes)) {

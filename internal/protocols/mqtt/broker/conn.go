@@ -77,7 +77,7 @@ type Conn struct {
 	Overtaken bool // the next connection is on another server, and does not wait for this one
 
 	socket socketCheck
-	user   userKeys // see keys
+	user   userKeys // cached until the next Review
 
 	session       *session     // nil before admit, and after the connection has lost its session
 	willSession   *session     // has the state of its will; nil: none
@@ -88,7 +88,7 @@ type Conn struct {
 	onPubRec      func()       // replaces the next PUBREC, see ReadUnpublished; may be nil
 	since         int64        // Unix milliseconds of the CONNECT
 	offlineSince  int64        // Unix milliseconds, see Broker.Offline; 0: the client can get packets
-	arrived       int64        // see liveness.arrival
+	arrived       int64        // the earliest time at which its CONNECT may have arrived
 	overtakenUpTo uint64       // stored values up to this sequence of the queue may follow newer ones; 0: none
 	tookOver      int64        // when it has displaced another connection; 0: it has not
 	unanswered    int          // jobs without an answer that have not finished

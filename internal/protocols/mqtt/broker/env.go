@@ -16,10 +16,10 @@ type env struct {
 	settings *Settings
 	now      Time
 	boot     string // identifies this broker in subjects and records
-	ids      uint64 // see newMessageID
+	ids      uint64 // counts the ids of messages and batches
 	warnedAt int64
 
-	bytes, cleanBytes int // see countSession
+	bytes, cleanBytes int // the memory of all sessions, and of the clean ones
 
 	encoder                  message.Encoder
 	subject, header, payload []byte // memory for one outgoing message

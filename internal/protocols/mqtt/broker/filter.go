@@ -48,7 +48,7 @@ type filter struct {
 	session     *session      // nil after the filter was dropped
 	mark        uint64        // see Peer.WatchRetained; 0: the present connection has not waited for its retained messages
 	scans       int32         // that have not ended
-	overtaken   bool          // see scan.go
+	overtaken   bool          // a stored value may follow a newer one, so the scan position stays
 	memberships [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
 }
 

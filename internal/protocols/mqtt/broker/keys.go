@@ -17,7 +17,7 @@ import (
 // generation ever falls. A new epoch also raises the ids that the last one has not used. If the first attempt of such a message
 // is in doubt just then, it may be stored twice; a client that uses its ids in turn has no such id.
 type Keys struct {
-	session  uint64 // see session.incarnation
+	session  uint64 // the session's incarnation
 	epoch    uint64
 	released IDSet
 }

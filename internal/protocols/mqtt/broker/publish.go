@@ -266,7 +266,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 
 // appendEntryLines appends the header lines of an entry for s.
 func (b *Broker) appendEntryLines(header []byte, s *session, e *entry) []byte {
-	if e.job.moved { // see stream.Stream.MovesMQTTEntry
+	if e.job.moved { // the copy of a message that a session gives up
 		header = codec.AppendHeaderLine(header, "Nmqtt-Moved", "1")
 	}
 	return e.appendID(b.appendEntryTTL(header, e), s)

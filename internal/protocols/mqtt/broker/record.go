@@ -15,27 +15,27 @@ import (
 // that a session with thousands of filters is not written again for each one.
 type record struct {
 	ID      string         `json:"id"`
-	Writer  string         `json:"writer"`           // see Broker.boot
+	Writer  string         `json:"writer"`           // identifies the broker's process
 	Server  string         `json:"server,omitempty"` // name of the owner
 	Expiry  uint32         `json:"expiry"`           // seconds, or Forever
 	Left    int64          `json:"left,omitempty"`   // Unix milliseconds of the disconnect; 0: connected
 	Filters []Subscription `json:"filters,omitempty"`
 	Denied  []string       `json:"denied,omitempty"` // subjects of its shared filters that the last user may not get
-	Clean   bool           `json:"clean,omitempty"`  // see session.clean
+	Clean   bool           `json:"clean,omitempty"`  // stored only because its queue has outgrown the memory
 	Change  bool           `json:"change,omitempty"`
 	Dropped []string       `json:"dropped,omitempty"` // of a change
 	Ended   bool           `json:"ended,omitempty"`   // the session does not exist any more
 
-	Incarnation uint64     `json:"incarnation,omitempty"` // see Keys
-	Shared      bool       `json:"shared,omitempty"`      // see session.shared
-	Users       []userKeys `json:"users,omitempty"`       // see access.go
+	Incarnation uint64     `json:"incarnation,omitempty"` // random, and new for each session of the client id
+	Shared      bool       `json:"shared,omitempty"`      // the streams of other domains may answer, too
+	Users       []userKeys `json:"users,omitempty"`       // the users that have connected to the session
 
 	// These belong to the records of wills, see will.go.
 	Will   *Will `json:"will,omitempty"`
 	Due    int64 `json:"due,omitempty"`   // Unix milliseconds; 0: the client is connected
 	Within int64 `json:"lease,omitempty"` // milliseconds within which the writer publishes the will
 
-	Lease *leaseRecord `json:"tenure,omitempty"` // see lease.go
+	Lease *leaseRecord `json:"tenure,omitempty"` // set only in the record of a lease
 }
 
 // saving is the state of a session's records. At most one write is under way; later changes wait and share the next one.

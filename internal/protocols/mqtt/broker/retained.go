@@ -25,7 +25,7 @@ type retention struct {
 	open        int
 	waiting     []retainedWaiter
 	count       retainedCount
-	tokens      message.FencingTokens // see Broker.Late
+	tokens      message.FencingTokens // detect a live message that follows a newer value of its client
 }
 
 // newest is the last value of a topic. A repeated write sends it instead of its own value, which would replace a later one.

@@ -39,7 +39,7 @@ type session struct {
 	starved bool // in sender.starved
 
 	transient bool // it has a connection, and ends with it
-	bytes     int  // see countSession
+	bytes     int  // its memory
 	willBytes int  // a part of bytes
 
 	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
@@ -54,7 +54,7 @@ type session struct {
 
 	will            *willState // nil: none
 	owner           *remote    // of a foreign session
-	remoteConnectAt int64      // see noteRemoteConnect
+	remoteConnectAt int64      // when the client has last connected to another server
 	pollAt          int64
 	stopPushes      func()
 

@@ -75,7 +75,7 @@ type willState struct {
 	failed    bool // the last write
 	lost      bool // the message was not stored
 	acquiring bool // the record is written again when the lease is held
-	early     bool // see preview
+	early     bool // the clients of this leaf node were told while the hub was unreachable
 }
 
 const (

@@ -30,7 +30,7 @@ func HasFencingToken(header []byte) bool {
 	return !plain(header) && codec.HeaderGet(header, keyFencingToken) != nil
 }
 
-// FencingTokens remembers the highest token with which each client has lately published to each subject. Any goroutine may use it.
+// FencingTokens remembers the highest token with which each client has recently published to each subject. Any goroutine may use it.
 type FencingTokens struct {
 	mu           sync.Mutex // guards the rest
 	newer, older map[uint64]uint64

@@ -20,7 +20,7 @@ type client struct {
 	name    string
 	random  virtual.Random
 	fragile bool
-	server  int // see Servers.Dial
+	server  int // an index, or AnyServer
 	burst   int // index of the next burst
 
 	conn     *node.Conn

@@ -151,7 +151,7 @@ func (k *jobs) work(c *client) error {
 	return err
 }
 
-// jobOf returns the job of a delivery or a letter.
+// jobOf returns the job of a delivery or a dead letter.
 func (k *jobs) jobOf(c *client, subject string, payload []byte) *job {
 	n := k.numberOf(payload)
 	if n == 0 || n > len(k.all) || subject != subjectOf(k.config.Name, k.all[n-1].key) {
@@ -184,7 +184,7 @@ func (k *jobs) handle(c *client, m node.Message) {
 	c.conn.Publish(node.Message{To: m.Reply, Payload: []byte(verb)})
 }
 
-// tryAgain records each letter, and then asks for its second try, perhaps twice at the same time.
+// tryAgain records each dead letter, and then asks for its second try, perhaps twice at the same time.
 func (k *jobs) tryAgain(c *client) error {
 	for seq := uint64(1); ; seq++ {
 		var r api.MsgGetResponse

@@ -75,7 +75,7 @@ func (k *jobs) checkKey(c *client, j *job, earlier []*job) {
 	}
 }
 
-// checkTries checks that each try of a job has ended with one letter, and the last one with an acknowledgement.
+// checkTries checks that each try of a job has ended with one dead letter, and the last one with an acknowledgement.
 func (k *jobs) checkTries(c *client, j *job) {
 	tries := map[uint64]bool{}
 	last := int64(0)

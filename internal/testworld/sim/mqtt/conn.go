@@ -35,8 +35,8 @@ type conn struct {
 	outbound   int64 // likewise for the client
 	silent     bool  // no packet arrives any more, in either direction
 	onRevoke   func()
-	unrecorded bool   // see broker.Resumed and mayLackRecord
-	token      string // see broker.Resumed
+	unrecorded bool   // the session may have no stored record
+	token      string // its fencing token
 
 	// The client's side.
 	accepted, present, ended bool

@@ -28,7 +28,7 @@ type subscription struct {
 	conn     *Conn
 	take     func(Message) // of a resident
 	queue    string        // group; "": none
-	tag      string        // see capture.go
+	tag      string        // selects the captures that a message is for
 	captures bool
 	route    *end
 	leaf     *leafEnd

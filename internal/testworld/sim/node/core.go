@@ -20,7 +20,7 @@ type Message struct {
 	Reply   string
 	Header  []byte
 	Payload []byte
-	Retried bool // see jetstream.Incoming
+	Retried bool // the server resends the message after a refusal
 	after   peers.Position
 	system  bool  // it travels in the system account
 	line    *Line // the last one that it has crossed

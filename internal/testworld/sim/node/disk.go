@@ -20,10 +20,10 @@ type disk struct {
 	mem       *vfs.Mem
 	foreign   int64 // bytes that another program has taken
 	slowUntil int64
-	heldUntil int64    // see Node.DelayDisk
-	device    resource // see Scarcity
+	heldUntil int64    // calls wait until then
+	device    resource // makes work wait for earlier work
 	lastRead  vfs.Call
-	volume    volume // see Settings.WriteTime
+	volume    volume // simulates the write time of a cloud volume
 
 	endAt  Trigger
 	ending Ending

@@ -18,7 +18,7 @@ type Node struct {
 	links    *Network
 	settings Settings
 	plants   Plants
-	warnings []string // see Warnings
+	warnings []string // from its log, if it has a domain
 	disk     *disk
 
 	cpu, network, server virtual.Random
@@ -28,18 +28,18 @@ type Node struct {
 	pausedUntil int64
 	skew        time.Duration
 	slowUntil   int64         // end of a time in which actors wait long for a processor
-	throttled   time.Duration // see Throttle
+	throttled   time.Duration // its CPU limit
 	limits      Scarcity
 	overwhelmed bool
 	processor   resource
 	removed     bool  // an operator has taken replicas off it
 	damaged     bool  // its disk was wiped or damaged
 	downUntil   int64 // no process starts before this time
-	stopped     bool  // see Stopped
+	stopped     bool  // the last process has closed JetStream without an error
 	shutDown    bool  // no further process starts
 	keptDown    bool  // no process starts before Restart
 
-	listsMajorityUntil int64 // see ListMajority
+	listsMajorityUntil int64 // until then, it expects only a majority of the servers
 
 	mayBeStuckUntil int64 // until this time, a long disk call explains that the server leaves its groups
 

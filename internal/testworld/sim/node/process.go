@@ -31,8 +31,8 @@ type process struct {
 
 	compared map[*engine.Group]groupIndex
 
-	clockError time.Duration // see SpoilClock
-	knowsTime  bool          // see KnowsTime
+	clockError time.Duration // added to the wall clock
+	knowsTime  bool          // it has measured the clocks of a majority of other servers
 
 	serving  bool
 	stopping bool

@@ -30,7 +30,7 @@ type routed struct {
 type flush struct {
 	left   []*end
 	done   func()
-	awaits bool   // see Resident.Await
+	awaits bool   // a resident waits for it
 	server string // only the route to this server counts; "": all do
 	fence  uint64 // the number of a fence, which also waits for silent routes; 0: an ordinary flush
 }

@@ -197,7 +197,7 @@ type reader struct {
 	*client
 	seen   map[int]bool // by sequence
 	count  int          // it has all messages up to this sequence
-	wanted int          // see cluster.problem
+	wanted int          // the messages that it must have in a healthy cluster
 	done   bool
 }
 

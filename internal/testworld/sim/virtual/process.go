@@ -34,7 +34,7 @@ type actor struct {
 	task        *task  // runs the steps if the actor blocks
 	busy        bool   // a step is scheduled or suspended
 	due, wakeAt int64  // last result of Due, and that time without skew
-	heldUntil   int64  // see Process.Hold
+	heldUntil   int64  // it begins no step before
 	awake       int    // number of steps since the actor last slept
 }
 

@@ -36,7 +36,7 @@ type Scheduler struct {
 	added        uint64     // number of events so far
 	processes    []*Process // those that have not ended
 	tasks        []*task    // those that have not ended
-	excusedUntil int64      // see Excuse
+	excusedUntil int64      // the end of the announced faults
 	waiters      []*task    // those that wait for a condition
 	current      *task      // nil outside of tasks
 	digest       *xxhash.Digest

@@ -84,7 +84,7 @@ func (s *Scheduler) Wait(limit time.Duration, done func() bool) bool {
 		t.deadline = deadline
 		s.waiters = append(s.waiters, t)
 		s.suspend()
-		deadline = t.deadline // see Leap
+		deadline = t.deadline // a leap of the clocks may have moved it
 	}
 	return true
 }

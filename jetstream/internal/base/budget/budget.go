@@ -21,7 +21,7 @@ type Budget struct {
 	detach func()
 
 	refused      atomic.Uint32 // Status.Refused
-	outboundFull atomic.Bool   // see OutboundFull
+	outboundFull atomic.Bool   // the queues of connections have taken all free memory
 
 	mu      sync.Mutex // guards status and changed, and changes of share and refused
 	status  Status

@@ -37,7 +37,7 @@ type Account struct {
 
 	streams   names[Stream]
 	consumers atomic.Int32 // of streams, without hidden ones
-	messages  total        // see Meter.SetMessages
+	messages  total
 
 	mu sync.RWMutex // guards all fields below
 	// mirrors has the streams that answer direct gets for an origin on another server, by the

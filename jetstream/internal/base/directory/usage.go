@@ -8,7 +8,7 @@ import (
 
 // Usage is the part of an account's usage that one or more servers have. Its JSON travels between the servers of a cluster.
 type Usage struct {
-	Tiers  [api.MaxReplicas]Tier `json:"tiers"`           // see TierOf
+	Tiers  [api.MaxReplicas]Tier `json:"tiers"`           // by the number of replicas
 	Calls  uint64                `json:"calls,omitempty"` // answered requests
 	Errors uint64                `json:"errors,omitempty"`
 }

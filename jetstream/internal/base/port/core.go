@@ -82,7 +82,7 @@ type Outgoing struct {
 	Header    []byte // a complete header block; nil: none
 	Payload   []byte
 	Asks      bool // the message may be a request to JetStream of another account
-	Retried   bool // see Incoming.Retried
+	Retried   bool // the server resends the message after a refusal
 	Paced     bool // the sender waits for a slow reader, see Backlogged; a Tracker implies it
 	// Sender waits if a receiver of the message is full. It may be nil.
 	Sender *backpressure.Sender

@@ -61,7 +61,7 @@ type Env struct {
 	Levels *peers.Levels
 	// ScopedAcks and ScopedReplies put the domain and the account into subjects. A reload changes them.
 	ScopedAcks, ScopedReplies atomic.Bool
-	ShortAcks                 atomic.Bool // see ScopesAcks
+	ShortAcks                 atomic.Bool // ack subjects omit the domain and the account
 	Losses                    Losses
 	Drops                     Drops
 	Rejected                  atomic.Uint64 // API requests, for lack of memory

@@ -10,10 +10,10 @@ type Losses struct {
 	DamagedFiles atomic.Uint64
 	// Rescues counts the times that a stream or the meta group has gone on without an unknown part of its data.
 	Rescues atomic.Uint64
-	// Letters counts the dead letters and returned messages that have ended with their consumer or stream, or by a limit or a purge.
-	Letters atomic.Uint64
-	// StoredLetters and LostLetters count the failed messages that have become dead letters, and those that have not.
-	StoredLetters, LostLetters atomic.Uint64
+	// DeadLetters counts the dead letters and returned messages that have ended with their consumer or stream, or by a limit or a purge.
+	DeadLetters atomic.Uint64
+	// StoredDeadLetters and LostDeadLetters count the failed messages that have become dead letters, and those that have not.
+	StoredDeadLetters, LostDeadLetters atomic.Uint64
 	// MissedCopies counts the sequences that origins have removed before a mirror or source had copied them.
 	MissedCopies atomic.Uint64
 }

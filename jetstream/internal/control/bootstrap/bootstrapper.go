@@ -20,7 +20,7 @@ type Statement struct {
 	// An earlier release sets these only without a cluster.
 	Site     string `json:"site,omitempty"`     // the name in the server's cluster block
 	Expected int    `json:"expected,omitempty"` // the servers with JetStream in that site
-	Leaf     bool   `json:"leaf,omitempty"`     // see peers.Cluster.Leaf
+	Leaf     bool   `json:"leaf,omitempty"`     // it extends a hub's domain, or waits for a hub's answer
 
 	// The rest is set only without a cluster.
 	Ready    bool            `json:"ready,omitempty"`    // the server could start an attempt
@@ -38,7 +38,7 @@ type Options struct {
 	Identity Identity
 	Name     string
 	Random   func() uint64
-	Site     string // see Statement
+	Site     string // the name in the server's cluster block
 	// CountServers, Gateways and Leaf are those of peers.Cluster.
 	CountServers func() peers.ServerCount
 	Gateways     func() []peers.Gateway
@@ -61,9 +61,9 @@ type Bootstrapper struct {
 
 	startedAt time.Duration
 	standing  peers.Standing
-	waiting   string // see Waiting
+	waiting   string // what a server without a cluster waits for, or ""
 
-	expected   int // see Statement
+	expected   int // the servers with JetStream in this site
 	leaf       bool
 	ready      bool
 	completeAt time.Duration // the last time at which the server began to hear all others

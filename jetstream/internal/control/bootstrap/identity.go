@@ -20,7 +20,7 @@ import (
 type Identity struct {
 	Serial uint64         `json:"serial"` // counts the writes
 	Server peers.ServerID `json:"server"`
-	Start  uint64         `json:"start"` // see raft.Identity
+	Start  uint64         `json:"start"` // counts the starts with this data directory
 	// Former has the last server ids under which the directory has stored its present streams, oldest first. It is immutable.
 	Former []peers.ServerID `json:"former,omitempty"`
 

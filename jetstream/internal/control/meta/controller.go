@@ -57,7 +57,7 @@ type Controller struct {
 	reserved  reservation                  // by all accounts
 	executor  executor
 	node      *metagroup.Node // nil without a cluster
-	left      bool            // see LeaveAPI
+	left      bool            // the other servers answer all requests
 
 	queuedPuts map[consumerKey]int // number of accepted changes that wait for the consumer's stream
 }

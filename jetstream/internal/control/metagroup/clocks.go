@@ -30,7 +30,7 @@ type peerClock struct {
 type clockState struct {
 	node *Node
 
-	own               int64 // see clock.Clock.Own
+	own               int64 // the offset of this server's wall clock
 	agreed, corrected bool
 }
 

@@ -27,7 +27,7 @@ type imported struct {
 
 	without    []string // of all members that were heard in this run, ordered
 	present    string   // the imported members that are connected, and without
-	complete   bool     // see bootstrap.Identity.Gathered
+	complete   bool     // all members of an imported cluster have brought their streams, or were left out
 	logged     string   // the last reason of a wait in the log
 	queue      []*preexistingStream
 	gatherings map[uint64]*preexistingStream // by number
@@ -37,7 +37,7 @@ type imported struct {
 
 // status describes the part of a server in bringing streams into the cluster.
 type joiningStatus struct {
-	Reason   string `json:"reason,omitempty"` // see Node.Joining
+	Reason   string `json:"reason,omitempty"` // what the cluster still waits for
 	Offering bool   `json:"offering,omitempty"`
 	// The rest is for an imported member.
 	Imported bool   `json:"imported,omitempty"`

@@ -68,12 +68,12 @@ type nodeStatus struct {
 	Leads    raft.Term      `json:"leads,omitempty"` // the term in which it is the meta leader
 	Draining bool           `json:"draining,omitempty"`
 	Avoids   []string       `json:"avoids,omitempty"`  // accounts whose streams it should not lead
-	Slow     bool           `json:"slow,omitempty"`    // it lacks processor time, or has lacked it lately
+	Slow     bool           `json:"slow,omitempty"`    // it lacks processor time, or has lacked it recently
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	DiskFull bool           `json:"disk_full,omitempty"`
 	Refused  budget.Kinds   `json:"refused_state,omitempty"` // it has no memory for more of these
-	Overfull bool           `json:"memory_full,omitempty"`   // see budget.Status
+	Overfull bool           `json:"memory_full,omitempty"`   // its followers take no messages
 	Joining  joiningStatus  `json:"joining,omitzero"`
 	Stall    stall          `json:"stall,omitzero"`
 	// Hears has the sender and the members of its cluster that are up, in order. Cut says that it misses one, see reach.go.

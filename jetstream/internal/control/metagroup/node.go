@@ -100,8 +100,8 @@ type Node struct {
 	watchers []func() // fixed at Start
 
 	malformed        atomic.Pointer[error]
-	waiting, unfit   atomic.Pointer[string] // see Waiting and Unfit
-	fsync, peerFsync atomic.Int64           // see CompareDisk
+	waiting, unfit   atomic.Pointer[string] // explanations for the monitor
+	fsync, peerFsync atomic.Int64           // the fsync time here, and the longest one of the others
 
 	// Owned by the controller.
 	owner        Owner
@@ -109,16 +109,16 @@ type Node struct {
 	bootstrapper *bootstrap.Bootstrapper
 	members      raft.Members // of the meta group
 	lead         *leaderState // nil unless this server is the meta leader
-	avoids       []string     // see nodeStatus
-	slow         bool         // see nodeStatus
+	avoids       []string     // accounts whose streams this server should not lead
+	slow         bool         // this server is short of CPU, or was recently
 
-	// See state.go.
+	// The state machines; state.go has their transitions.
 	membership membership
 	replica    replicaState
 
 	// Each of these flags is set at most once in a run, whatever the states are.
 	current  bool // the view has caught up with a meta leader
-	draining bool // see Drain
+	draining bool // it gives up the meta leadership and takes no new streams
 	removed  bool // by an operator
 
 	peers       map[peers.ServerID]*peer // the servers that have connected in this run, and this one

@@ -40,7 +40,7 @@ type preexistingStream struct {
 
 	// offered is the configuration to offer. It is nil until an imported replica has proved to be the best one.
 	offered   *api.StreamConfig
-	skipped   []string // see assignment.Offer
+	skipped   []string // the old servers whose imported replicas were not compared
 	missing   []string // the old servers that it waits for
 	gathering *gathering
 	due       time.Duration // of the next step

@@ -19,7 +19,7 @@ const spreadFor = 10 * time.Minute
 // resumeWithin is the age of an offer up to which a new meta leader considers it. Later, its size says little about the stream.
 const resumeWithin = 24 * time.Hour
 
-// spreading has the streams that single servers have brought lately.
+// spreading has the streams that single servers have brought recently.
 type spreading struct {
 	streams []joinedStream
 	until   time.Duration

@@ -191,12 +191,12 @@ type capture struct {
 	parent   *backuprepo.Head // may be nil
 	compared bool             // this leadership has compared the stream with the parent, or written it
 	targets  []backuprepo.Target
-	stage    int   // see plan
+	stage    int   // a target is captured in a later stage than its origin
 	begun    int64 // steady time
 	answered bool  // it was ready in time
 	included bool  // it has become a point
 
-	retargeted bool // see targetsOutdated
+	retargeted bool // its targets replace those of its parent
 
 	// The shard sets these. The job reads them only after ready.
 	ready      atomic.Bool

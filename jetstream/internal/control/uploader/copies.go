@@ -11,9 +11,9 @@ import (
 
 // lineage is the state for that rule.
 type lineage struct {
-	start      string // see backuprepo.Repository.Announce
+	start      string // the name under which the repository knows this process
 	generation uint64 // the highest that this data directory has announced or accepted
-	succession uint64 // see backuprepo.Access
+	succession uint64 // the last value of the succession file
 	copied     bool   // another copy of this data directory has announced a later generation
 }
 

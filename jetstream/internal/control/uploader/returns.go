@@ -11,7 +11,7 @@ import (
 	"peregrine/jetstream/internal/shard/leader"
 )
 
-// returnsOf returns the streams to which a capture has given letters back.
+// returnsOf returns the streams to which a capture has given dead letters back.
 func (r *routes) returnsOf(c *capture) (list []backuprepo.Target) {
 	returns := map[string]leader.Return{}
 	if c.followsParent() { // a full backup also needs them
@@ -62,9 +62,9 @@ func (c *capture) followsParent() bool {
 	return c.answered && c.parent != nil && !c.parent.Deleted && c.parent.Created == c.point.Created
 }
 
-// mayHideRedrives reports whether a former leader or an earlier run may have removed letters since the parent.
+// mayHideRedrives reports whether a former leader or an earlier run may have removed dead letters since the parent.
 func (c *capture) mayHideRedrives() bool {
-	return c.followsParent() && c.parent.ID != c.head && c.removesMore() && c.takesLetters()
+	return c.followsParent() && c.parent.ID != c.head && c.removesMore() && c.takesDeadLetters()
 }
 
 // sendersTo returns the streams whose heads have a stream as a known target.
@@ -82,7 +82,7 @@ func (r *routes) sendersTo(k backuprepo.Key) []backuprepo.Key {
 	return r.senders[k]
 }
 
-// hasUnknownReturns reports whether a former leader or an earlier run may have redriven letters to a stream whose newest point
+// hasUnknownReturns reports whether a former leader or an earlier run may have redriven dead letters to a stream whose newest point
 // lacks them. Only the trail of that leader had the name of the stream.
 func (r *routes) hasUnknownReturns(c *capture) bool {
 	removed := c.mayHideRedrives()

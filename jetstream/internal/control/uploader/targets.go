@@ -12,7 +12,7 @@ import (
 	"peregrine/sublist"
 )
 
-// A stream hands a message over if it forgets the message once another stream has it: as a dead letter, as a letter that goes
+// A stream hands a message over if it forgets the message once another stream has it: as a dead letter, as a dead letter that goes
 // back, or as a job that a source or mirror has copied. Its point records how far these targets were. A restore then does not combine
 // the point with an earlier state of a target, see backuprepo.Choose. The order of a round only makes such steps back rare.
 
@@ -22,7 +22,7 @@ type routes struct {
 	existing *inventory
 	accounts map[string]*accountRoutes
 	named    map[[2]string][]backuprepo.Key      // the streams of all accounts that copy through a named consumer, by origin and consumer
-	senders  map[backuprepo.Key][]backuprepo.Key // see sendersTo
+	senders  map[backuprepo.Key][]backuprepo.Key // the streams that have each stream as a target
 }
 
 // accountRoutes has the possible targets in one account.
@@ -99,7 +99,7 @@ func takes(c *api.StreamConfig, filter string) bool {
 // These values of Time mark the targets that only a former leader may have used.
 const (
 	guessed       = 0  // it may have taken dead letters
-	guessedOrigin = -1 // it may have redriven letters; that needs no position, but a warning if the stream is unavailable
+	guessedOrigin = -1 // it may have redriven dead letters; that needs no position, but a warning if the stream is unavailable
 )
 
 // targetsOf returns the streams that take messages of a capture, without their positions.
@@ -113,7 +113,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []backuprepo.T
 			listed[k] = true
 		}
 	}
-	addLetters := func(at int64) {
+	addDeadLetters := func(at int64) {
 		for _, target := range r.in(account).letters {
 			if takes(target, queues.Space+c.key.Name+".>") {
 				add(backuprepo.Key{Account: account, Name: target.Name}, at)
@@ -135,7 +135,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []backuprepo.T
 		}
 	}
 	if trail.DeadLetters {
-		addLetters(now)
+		addDeadLetters(now)
 	}
 	if c.parent == nil || c.parent.Deleted {
 		return list
@@ -146,7 +146,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []backuprepo.T
 		}
 	}
 	if c.parent.ID != c.head { // a consumer may have come and gone under the former leader
-		addLetters(guessed)
+		addDeadLetters(guessed)
 	}
 	if r.View != nil && c.mayHideRedrives() {
 		for _, origin := range r.sendersTo(c.key) {
@@ -172,18 +172,18 @@ func (t *tracked) removesOnAck() bool {
 	return t.host.Handle().Config().Retention != api.RetentionLimits
 }
 
-func (t *tracked) takesLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
+func (t *tracked) takesDeadLetters() bool { return takes(t.host.Handle().Config(), queues.Space+">") }
 
 // stagesMax bounds the length of a chain of targets that one round takes in order.
 const stagesMax = 6
 
 // plan returns the captures of a round in stages. A target comes after its origin, also if it has not changed yet. A stream for
-// letters is never in the first stage.
+// dead letters is never in the first stage.
 func (r *routes) plan(changed, answered []*tracked) [][]*capture {
 	add := func(t *tracked) *capture {
 		c := &capture{tracked: t, parent: r.table.Head(t.key)}
 		c.targets = r.targetsOf(c, &t.trail)
-		if t.takesLetters() {
+		if t.takesDeadLetters() {
 			c.stage = 1
 		}
 		return c
@@ -232,13 +232,13 @@ func addTargets(all []*capture, answered []*tracked, add func(*tracked) *capture
 	return all
 }
 
-// holdMax bounds the time for which a capture keeps letters from going back.
+// holdMax bounds the time for which a capture keeps dead letters from going back.
 const holdMax = time.Second
 
 // captureInOrder captures the changed streams and their targets. Each capture must be released, also after an error.
 //
-// Letters move both ways, so a stream and its target fit together only if the target is captured later, and no letter goes back in
-// between. In a cluster, the streams for letters wait a moment for the captures of other servers.
+// Dead letters move both ways, so a stream and its target fit together only if the target is captured later, and no dead letter goes back
+// in between. In a cluster, the streams for dead letters wait a moment for the captures of other servers.
 func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, err error) {
 	var moment time.Duration
 	if s.View != nil {
@@ -259,7 +259,7 @@ func (s *session) captureInOrder(changed, answered []*tracked) (all []*capture, 
 	}
 	late := s.Env.Now() + int64(moment)
 	for _, stage := range r.plan(changed, answered) {
-		if slices.ContainsFunc(stage, func(c *capture) bool { return c.takesLetters() }) {
+		if slices.ContainsFunc(stage, func(c *capture) bool { return c.takesDeadLetters() }) {
 			if err := s.pause(time.Duration(late - s.Env.Now())); err != nil {
 				return all, err
 			}

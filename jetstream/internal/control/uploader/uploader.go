@@ -56,7 +56,7 @@ type Uploader struct {
 
 	failures, damage, requests, sent atomic.Uint64
 
-	closingClients atomic.Bool // see AnnounceStop
+	closingClients atomic.Bool // other members that stop wait for this one until Finish
 }
 
 // New returns an uploader without settings.

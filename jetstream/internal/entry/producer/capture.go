@@ -80,7 +80,7 @@ func (s *Set) EndTurn(loop int) {
 type receiver struct {
 	stream *stream
 	kind   listenerKind
-	number uint64 // see stream.switches
+	number uint64 // of the stream's listener
 }
 
 // shortAckDots is the number of dots in the subject of an acknowledgement without a domain and an account.

@@ -44,7 +44,7 @@ type Config struct {
 // A Set has the producers of a server.
 type Set struct {
 	Config
-	divisor  int64 // see budget.Credit.Shrunk
+	divisor  int64 // shrinks the credit, so that a simulation reaches its limits
 	loops    []loopBatches
 	streams  sync.Map       // *stream by assignment.ID; the controller changes it
 	servers  atomic.Int64   // of this server's cluster

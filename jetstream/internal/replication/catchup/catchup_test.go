@@ -146,7 +146,7 @@ func (in *toyInstall) end(err error) {
 
 func (sn *toySnapshot) Next(size int, done func([]byte, error)) {
 	sn.w.later(func() {
-		clear(sn.lent[0]) // see engine.Snapshot.Next
+		clear(sn.lent[0]) // the bytes are borrowed until the call after the next one
 		piece := slices.Clone(sn.rest[:min(size, len(sn.rest))])
 		sn.lent = [2][]byte{sn.lent[1], piece}
 		switch sn.rest = sn.rest[len(piece):]; {

@@ -43,8 +43,8 @@ type pullCopy struct {
 	expires int64 // Unix nanoseconds; nanos.Never without an expiry
 	ended   int64 // time of the note of its end; 0: none
 	loop    int32 // for the status, which must precede the deliveries for later requests
-	missed  bool  // see markMissed
-	marked  bool  // see pull_transfer.go
+	missed  bool  // the leader has not seen these requests
+	marked  bool  // to be dropped when a leader transfer completes
 	// ambiguous means that a note may be for another request with this reply subject, see pull_ends.go.
 	ambiguous bool
 }

@@ -80,7 +80,7 @@ func (g *Guard) mayAsk() bool {
 	return leader == g.replica.Self() || (leader != 0 && g.shard.Env().Levels.Greeted(leader.Server()))
 }
 
-// inContact reports whether heartbeats have come lately from the leader, or from a quorum if this replica leads.
+// inContact reports whether heartbeats have come recently from the leader, or from a quorum if this replica leads.
 func (g *Guard) inContact(now time.Duration) bool {
 	if int64(now) < g.contactUntil.Load() {
 		return true

@@ -25,7 +25,7 @@ type balancer struct {
 	epoch    uint64 // counts the changes of servers
 	idle     int    // rounds in a row without anything to move
 	next     assignment.ID
-	slow     bool  // see SetSlow
+	slow     bool  // this server is short of CPU
 	calmAt   int64 // Env.Now; the end of the delay after the last change of a peer
 	now      int64 // Env.Now; the time of the present round
 	window   int

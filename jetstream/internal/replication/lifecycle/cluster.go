@@ -63,14 +63,14 @@ type Cluster struct {
 	// Owned by the controller.
 	homes     map[assignment.ID]*shard // of the streams with data
 	replicas  map[assignment.ID]*Handle
-	unoffered []*replica.Stored // see preexisting.go
+	unoffered []*replica.Stored // preexisting streams that the meta group has not been offered yet
 	balancer  balancer
 
 	leaders   atomic.Int64  // groups that this server leads
 	elections atomic.Uint64 // that it has won
 	repairs   atomic.Uint64
 	draining  atomic.Bool
-	stopping  atomic.Bool // see Drain
+	stopping  atomic.Bool // the server transfers all its leaderships
 	drained   atomic.Pointer[func()]
 }
 

@@ -26,7 +26,7 @@ type streamData struct {
 	definitions *definitions // may be nil
 	unopened    []engine.ID  // companions that the engine could not open this time
 
-	lossReported bool            // see openGroup
+	lossReported bool            // the loss of the data was logged, or needs no report
 	retired      []*engine.Group // see retired.go; oldest first
 	salvaged     bool            // the group has begun with a damaged replica, so the retired ones may have more
 	removal      uint32          // assignment.Stream.Removal, as the last replica has known it

@@ -32,7 +32,7 @@ type leadership struct {
 	revision     uint64    // of the stream's configuration
 	refused      uint64    // the last revision that could not be applied
 	reported     uint64    // the last revision that the controller was told
-	cancels      []*func() // see UntilEnd
+	cancels      []*func() // run at the end of the leadership
 }
 
 const (

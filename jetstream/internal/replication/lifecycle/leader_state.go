@@ -19,7 +19,7 @@ type leaderState struct {
 	group   *engine.Group // nil until the group is open
 	term    raft.Term     // of the present leadership; 0: the replica does not lead
 	retry   timers.Timer
-	retries int      // see nextRetry
+	retries int      // of the leader transfer; the pause grows with them
 	served  *Replica // nil if the group has no clients
 
 	memoryTransfers transferBackoff

@@ -19,7 +19,7 @@ import (
 type subjects struct {
 	*Replica
 	subscriptions map[subscription]func() // each function ends its subscription
-	mirrored      string                  // see leader.Cluster.AnswerFor
+	mirrored      string                  // the origin whose direct gets this mirror answers
 }
 
 // Resubscribe makes the subscriptions match the replica's state and configuration.

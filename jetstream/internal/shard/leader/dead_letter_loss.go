@@ -78,7 +78,7 @@ func (c *Consumer) reportEnd(event string) {
 	c.queue.sender.logLosses()
 	if deadLetters := c.rules.DeadLetters(); deadLetters != nil {
 		if n := deadLetters.NumUnstored(); n > 0 {
-			c.stream.env.Losses.Letters.Add(uint64(n))
+			c.stream.env.Losses.DeadLetters.Add(uint64(n))
 			c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters and returned messages: %s (see docs/queues.md#what-keeps-a-letter)",
 				c.Title(), n, event)
 		}
@@ -117,7 +117,7 @@ func (r *removedDeadLetters) dropped(subject string) {
 	if !strings.HasPrefix(subject, queues.Space) || len(s.handle.Config().Subjects) == 0 { // a mirror has only copies
 		return
 	}
-	s.env.Losses.Letters.Add(1)
+	s.env.Losses.DeadLetters.Add(1)
 	if r.unlogged++; r.unlogged > 1 {
 		return
 	}
@@ -132,7 +132,7 @@ func (r *removedDeadLetters) dropped(subject string) {
 
 // held returns the number of dead letters that the stream has as a target, or all its messages if it takes nothing else. It may pause.
 func (r *removedDeadLetters) held() (n uint64) {
-	switch some, only := queues.TakesLetters(r.s.rules.Config()); {
+	switch some, only := queues.TakesDeadLetters(r.s.rules.Config()); {
 	case only:
 		n, _ = r.s.rules.Messages().Held()
 	case some:
@@ -149,7 +149,7 @@ func (r *removedDeadLetters) purged(before uint64) {
 // deleted precedes the deletion of the stream. It must not pause, so it does not search for the dead letters.
 func (r *removedDeadLetters) deleted() {
 	held, _ := r.s.rules.Messages().Held()
-	switch some, only := queues.TakesLetters(r.s.rules.Config()); {
+	switch some, only := queues.TakesDeadLetters(r.s.rules.Config()); {
 	case only:
 		r.report(held, "it was deleted")
 	case some && held > 0:
@@ -159,7 +159,7 @@ func (r *removedDeadLetters) deleted() {
 
 func (r *removedDeadLetters) report(n uint64, event string) {
 	if n > 0 {
-		r.s.env.Losses.Letters.Add(n)
+		r.s.env.Losses.DeadLetters.Add(n)
 		r.log(n, event)
 	}
 }

@@ -435,8 +435,8 @@ func (l *deadLetterSender) count(stored, lost uint64) {
 	allStored, allLost := l.counts()
 	l.c.asset.State.SetAttribute(attrDeadLetterCounts, binary.AppendUvarint(binary.AppendUvarint(nil, allStored+stored), allLost+lost))
 	l.unlogged += lost
-	l.c.stream.env.Losses.StoredLetters.Add(stored)
-	l.c.stream.env.Losses.LostLetters.Add(lost)
+	l.c.stream.env.Losses.StoredDeadLetters.Add(stored)
+	l.c.stream.env.Losses.LostDeadLetters.Add(lost)
 }
 
 // logLosses runs once for all losses of a turn.

@@ -70,7 +70,7 @@ func warnOfTarget(s *Stream, target *api.StreamConfig) {
 
 // warnOfUpdate logs the guarantees that an update of the stream has ended.
 func warnOfUpdate(s *Stream, old, cfg *api.StreamConfig) {
-	if _, only := queues.TakesLetters(cfg); only && queues.Risk(cfg) != queues.Risk(old) {
+	if _, only := queues.TakesDeadLetters(cfg); only && queues.Risk(cfg) != queues.Risk(old) {
 		warnOfTarget(s, cfg)
 	}
 	if !slices.Equal(old.Subjects, cfg.Subjects) || !reflect.DeepEqual(old.SubjectTransform, cfg.SubjectTransform) {

@@ -251,8 +251,8 @@ func (r *redriver) take(target string, d *redrive, answer *queues.ListResponse) 
 	deadLetters := c.rules.DeadLetters()
 	removal := queues.RemoveRequest{Target: target, Identity: answer.Identity}
 	buffer := make([]byte, 0, 1024)
-	for rest := answer.Letters; deadLetters != nil && d.redriven < d.limit && len(removal.Seqs) < queues.ListMax; d.redriven++ {
-		deadLetter, after, ok := queues.CutLetter(rest)
+	for rest := answer.DeadLetters; deadLetters != nil && d.redriven < d.limit && len(removal.Seqs) < queues.ListMax; d.redriven++ {
+		deadLetter, after, ok := queues.CutDeadLetter(rest)
 		if !ok || len(deadLetter.Subject) <= len(sender.prefix) || !bytes.HasPrefix(deadLetter.Subject, []byte(sender.prefix)) {
 			break
 		}

@@ -141,11 +141,12 @@ func (c *Consumer) surveyQueue(st *consumer.Info) *survey.Queue {
 		return nil
 	}
 	q := &survey.Queue{
-		Ordered: len(c.queue.Keys) > 0, Letters: deadLetters != nil || lost > 0, Deferred: st.Deferred, LettersStored: stored, LettersLost: lost,
-		StuckKey: st.Stuck.Name, StuckSince: st.Stuck.Since, StuckSeq: uint64(st.Stuck.Seq), StuckOnLetter: st.Stuck.Failed,
+		Ordered: len(c.queue.Keys) > 0, DeadLetters: deadLetters != nil || lost > 0, Deferred: st.Deferred,
+		DeadLettersStored: stored, DeadLettersLost: lost,
+		StuckKey: st.Stuck.Name, StuckSince: st.Stuck.Since, StuckSeq: uint64(st.Stuck.Seq), StuckOnDeadLetter: st.Stuck.Failed,
 	}
 	if deadLetters != nil {
-		if q.LettersWaiting = deadLetters.Waiting(); q.LettersWaiting > 0 {
+		if q.DeadLettersWaiting = deadLetters.Waiting(); q.DeadLettersWaiting > 0 {
 			q.Refusal = c.queue.sender.reason
 		}
 	}

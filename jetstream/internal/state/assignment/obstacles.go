@@ -37,7 +37,7 @@ func (v *View) SetDiskFull(server peers.ServerID, full bool) {
 	v.changeObstacles(server, func(o *serverObstacles) { o.diskFull = full })
 }
 
-// SetSlow records whether balancing must avoid a server: it is slow, has been slow lately, or is cut from another one.
+// SetSlow records whether balancing must avoid a server: it is slow, has been slow recently, or is cut from another one.
 func (v *View) SetSlow(server peers.ServerID, slow bool) (changed bool) {
 	if v.Slow(server) == slow {
 		return false

@@ -21,8 +21,8 @@ type View struct {
 	Memory memory.Counter
 
 	self      peers.ServerID
-	observers []func(ID, *Stream) // see Observe
-	refused   atomic.Uint32       // see Refused
+	observers []func(ID, *Stream) // are called with each assignment that has changed
+	refused   atomic.Uint32       // the kinds of state that any other server refuses
 	anyStops  atomic.Bool         // stopping is not empty
 
 	// ordered is the result of All; nil: streams has changed since. Readers set it while they hold mu.
@@ -48,7 +48,7 @@ type View struct {
 	meta       MetaStatus
 	own        Own
 
-	// See reach.go.
+	// The state of this server in a partial partition.
 	betterConnected []peers.ServerID
 	stuck           string
 }
@@ -56,7 +56,7 @@ type View struct {
 // leadership is the newest claim that a server leads a group.
 type leadership struct {
 	server    peers.ServerID // 0: the leadership has ended
-	bootstrap uint32         // see Stream.BootstrapGeneration
+	bootstrap uint32         // rises when the terms of a group may step back
 	term      raft.Term
 
 	transferred bool // the leadership has ended with a leader transfer

@@ -62,10 +62,10 @@ type Call struct {
 	answerHeader []byte
 	queue        *output.Queue     // nil: answers leave at once
 	relay        func(Result)      // set in the leader's copy of a forwarded request
-	hold         func(send func()) // see HoldAnswer
+	hold         func(send func()) // delays the answer until it calls send
 	reserved     *reservation      // nil without a hard limit
 	failed       bool
-	cost         atomic.Int64 // see Cost
+	cost         atomic.Int64 // bytes of JSON for the response and its audit
 }
 
 // ResponsePrefix is the beginning of the type of every response.

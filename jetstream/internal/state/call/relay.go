@@ -15,8 +15,8 @@ type Forwarded struct {
 	Subject      string
 	Header, Body []byte
 	Client       json.RawMessage // may be nil
-	Clusters     []string        // see Call.Clusters
-	Number       uint64          // see Call.Number
+	Clusters     []string        // the client's cluster, then those behind its gateways, nearest first
+	Number       uint64          // the same in all attempts of a change; 0 if it is sent once
 	// Absent is set if this server is to say why the stream of the request is not served. It is never sent.
 	Absent bool
 	// FromPeer is set by the server that has received the request from another one.

@@ -58,7 +58,7 @@ type Registry struct {
 	errors map[engine.ID]Error
 
 	failure atomic.Pointer[string]
-	halted  atomic.Pointer[error] // see Halt
+	halted  atomic.Pointer[error] // why a part on which all streams depend has stopped
 
 	// OnFailure is called once, by the first Fail. It must not block. It may be nil, and is set before the shards start.
 	OnFailure func()

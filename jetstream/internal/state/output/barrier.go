@@ -36,14 +36,14 @@ type Barrier struct {
 	shared SharedLog // log, if it is one
 	open   *batch    // collects the output of this turn; may be nil
 	held   []*batch
-	timed  []Publishes // see Queue.Time
+	timed  []Publishes // handled publishes whose latency is still being measured
 	bytes  int64       // size of held
 	opened uint64      // number of the newest batch
 	left   uint64      // all batches up to this number were sent or dropped
 	needed Mark        // the highest mark that a batch has waited for
 	active bool        // the barrier is in Set.active
 
-	turnCallers int // see Queue.CountCaller
+	turnCallers int // clients that may send again when this turn's output has left
 	callers     int // of earlier turns, whose answers wait
 
 	closed  bool

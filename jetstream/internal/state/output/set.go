@@ -39,7 +39,7 @@ type batch struct {
 	bytes     int64
 	loops     []loopBatch // those with messages, in the order of their numbers
 	calls     []func()    // run after the messages were sent
-	owed      []Waiter    // see Queue.Owe
+	owed      []Waiter    // the waiters that have an answer in this batch
 }
 
 // loopBatch is the part of a batch for one loop.

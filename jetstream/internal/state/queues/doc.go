@@ -3,9 +3,9 @@
 //
 // # Words
 //
-//	letter   the copy of a failed message, on the subject $DLQ.<stream>.<consumer>.<subject>
-//	target   the stream that stores the letters of a consumer
-//	redrive  the request that brings letters back to their consumer
+//	dead letter  the copy of a failed message, on the subject $DLQ.<stream>.<consumer>.<subject>
+//	target       the stream that stores the dead letters of a consumer
+//	redrive      the request that brings dead letters back to their consumer
 //
 // # Ownership
 //

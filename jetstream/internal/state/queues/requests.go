@@ -15,7 +15,7 @@ import (
 // RedriveRequest is the body of CONSUMER.REDRIVE.
 type RedriveRequest struct {
 	Filter string `json:"filter,omitempty"` // on the original subject
-	Seq    uint64 `json:"seq,omitempty"`    // of one letter in the target
+	Seq    uint64 `json:"seq,omitempty"`    // of one dead letter in the target
 	Limit  int    `json:"limit,omitempty"`
 }
 
@@ -36,14 +36,14 @@ func (r *RedriveRequest) Check() *api.Error {
 type RedriveResponse struct {
 	api.Response
 	Redriven  int    `json:"redriven"`
-	Remaining uint64 `json:"remaining"` // matching letters that are still in the target
+	Remaining uint64 `json:"remaining"` // matching dead letters that are still in the target
 }
 
 // Header marks the requests of a consumer to its target. They are batches of STREAM.MSG.GET and STREAM.MSG.DELETE, and use those
 // subjects, so a client that writes them needs the same permissions.
 const Header = "Peregrine-Letters"
 
-// ListRequest asks a target for its first letters on a filter.
+// ListRequest asks a target for its first dead letters on a filter.
 type ListRequest struct {
 	Filter   string `json:"filter"`
 	First    uint64 `json:"first,omitempty"`
@@ -52,27 +52,27 @@ type ListRequest struct {
 	MaxBytes int    `json:"max_bytes,omitempty"`
 }
 
-// Valid reports whether the request is about letters.
+// Valid reports whether the request is about dead letters.
 func (r *ListRequest) Valid() bool {
 	return strings.HasPrefix(r.Filter, Space) && sublist.IsValidSubject(r.Filter) && r.Limit >= 0
 }
 
-// These bound one list. Its first letter may be larger.
+// These bound one list. Its first dead letter may be larger.
 const ListMax, ListBytesMax = 4096, 768 << 10
 
 // ListResponse is the answer to a ListRequest, and to a RemoveRequest.
 type ListResponse struct {
 	api.Response
-	Identity string `json:"identity,omitempty"` // of the target
-	Last     uint64 `json:"last,omitempty"`     // sequence of the target
-	Count    uint64 `json:"count,omitempty"`
-	More     bool   `json:"more,omitempty"`
-	Letters  []byte `json:"-"` // set by DecodeList; see CutLetter
+	Identity    string `json:"identity,omitempty"` // of the target
+	Last        uint64 `json:"last,omitempty"`     // sequence of the target
+	Count       uint64 `json:"count,omitempty"`
+	More        bool   `json:"more,omitempty"`
+	DeadLetters []byte `json:"-"` // set by DecodeList; see CutDeadLetter
 }
 
-// EncodeList returns a response with those letters that have a sequence.
+// EncodeList returns a response with those dead letters that have a sequence.
 //
-// Shape: the response as one line of JSON | '\n' | the letters, see AppendLetter.
+// Shape: the response as one line of JSON | '\n' | the dead letters, see AppendDeadLetter.
 func EncodeList(r *ListResponse, letters []store.Message) []byte {
 	text, _ := json.Marshal(r) // it has only strings and numbers
 	const usualNumbers = 24    // bytes
@@ -83,7 +83,7 @@ func EncodeList(r *ListResponse, letters []store.Message) []byte {
 	text = append(slices.Grow(text, size), '\n')
 	for i := range letters {
 		if letters[i].Seq != 0 {
-			text = AppendLetter(text, &letters[i])
+			text = AppendDeadLetter(text, &letters[i])
 		}
 	}
 	return text
@@ -92,17 +92,17 @@ func EncodeList(r *ListResponse, letters []store.Message) []byte {
 // DecodeList decodes the result of EncodeList, or a response that is only JSON. The result is never nil, and shares the memory of text.
 func DecodeList(text []byte) (*ListResponse, error) {
 	head, letters, _ := bytes.Cut(text, []byte("\n"))
-	r := &ListResponse{Letters: letters}
+	r := &ListResponse{DeadLetters: letters}
 	return r, json.Unmarshal(head, r)
 }
 
-// RemoveRequest asks a target to remove letters that their consumer has again. A stream that was made anew ignores it.
+// RemoveRequest asks a target to remove dead letters that their consumer has again. A stream that was made anew ignores it.
 type RemoveRequest struct {
 	Target   string   `json:"target"`
 	Identity string   `json:"identity"`
-	Newest   int64    `json:"newest"` // time of the newest letter, in Unix nanoseconds
+	Newest   int64    `json:"newest"` // time of the newest dead letter, in Unix nanoseconds
 	Seqs     []uint64 `json:"seqs"`
-	Taken    int64    `json:"taken,omitempty"` // time at which the consumer has taken the letters, for a backup
+	Taken    int64    `json:"taken,omitempty"` // time at which the consumer has taken the dead letters, for a backup
 	// Leadership is the generation of the group and the term in which it has taken them, or zeros without a group.
 	Leadership [2]uint64 `json:"leadership,omitzero"`
 }
@@ -110,16 +110,16 @@ type RemoveRequest struct {
 // Valid reports whether the request is within its limit.
 func (r *RemoveRequest) Valid() bool { return len(r.Seqs) <= ListMax }
 
-// AppendLetter appends one element of ListResponse.Letters.
+// AppendDeadLetter appends one element of ListResponse.DeadLetters.
 //
 // Shape, uvarints: sequence | time | the lengths of subject, header and payload; then those three.
-func AppendLetter(dst []byte, m *store.Message) []byte {
+func AppendDeadLetter(dst []byte, m *store.Message) []byte {
 	dst = fields.Append(dst, uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload)))
 	return append(append(append(dst, m.Subject...), m.Header...), m.Payload...)
 }
 
-// CutLetter decodes the first letter of b, whose memory it shares. ok is false if there is no complete one.
-func CutLetter(b []byte) (m store.Message, rest []byte, ok bool) {
+// CutDeadLetter decodes the first dead letter of b, whose memory it shares. ok is false if there is no complete one.
+func CutDeadLetter(b []byte) (m store.Message, rest []byte, ok bool) {
 	r := fields.Reader{Rest: b}
 	m.Seq = store.Seq(r.Number())
 	m.Time = int64(r.Number())

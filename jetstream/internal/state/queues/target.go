@@ -9,7 +9,7 @@ import (
 	"peregrine/sublist"
 )
 
-// Takes reports whether a stream takes all letters of a consumer of origin.
+// Takes reports whether a stream takes all dead letters of a consumer of origin.
 func Takes(target, origin *api.StreamConfig, c *api.ConsumerConfig) bool {
 	prefix := Prefix(origin.Name, c.Name)
 	covers := func(filter string) bool {
@@ -25,13 +25,13 @@ func Takes(target, origin *api.StreamConfig, c *api.ConsumerConfig) bool {
 	return len(filters) > 0 && !slices.ContainsFunc(filters, func(filter string) bool { return !covers(filter) })
 }
 
-// NoTarget returns the reason for a consumer whose letters no stream takes.
+// NoTarget returns the reason for a consumer whose dead letters no stream takes.
 func NoTarget(prefix string) string {
 	return fmt.Sprintf("no stream takes the subject %s>. Make one: nats stream add DLQ --subjects '%s>' --discard new --defaults",
 		prefix, Space)
 }
 
-// Unsuitable returns the reason why a target could lose the letters that begin with prefix, or "".
+// Unsuitable returns the reason why a target could lose the dead letters that begin with prefix, or "".
 func Unsuitable(target *api.StreamConfig, prefix string) string {
 	reason := ""
 	switch t := target.SubjectTransform; {
@@ -47,19 +47,19 @@ func Unsuitable(target *api.StreamConfig, prefix string) string {
 	return fmt.Sprintf("stream %q %s", target.Name, reason)
 }
 
-// Evicts reports whether a full target removes old letters for new ones.
+// Evicts reports whether a full target removes old dead letters for new ones.
 func Evicts(target *api.StreamConfig) bool {
 	return (target.Discard != api.DiscardNew && (target.MaxMsgs > 0 || target.MaxBytes > 0)) ||
 		(target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject)
 }
 
-// TakesLetters reports whether some subjects of a stream begin with Space, and whether all do.
-func TakesLetters(c *api.StreamConfig) (some, only bool) {
+// TakesDeadLetters reports whether some subjects of a stream begin with Space, and whether all do.
+func TakesDeadLetters(c *api.StreamConfig) (some, only bool) {
 	some = slices.ContainsFunc(c.Subjects, func(s string) bool { return strings.HasPrefix(s, Space) })
 	return some, some && !slices.ContainsFunc(c.Subjects, func(s string) bool { return !strings.HasPrefix(s, Space) })
 }
 
-// Risk says how the limits of a target end letters, or returns "".
+// Risk says how the limits of a target end dead letters, or returns "".
 func Risk(target *api.StreamConfig) string {
 	switch {
 	case target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject:
@@ -88,7 +88,7 @@ func Widens(old, filters []string) bool {
 	})
 }
 
-// Circles reports whether a message of holder is a letter whose own letter would go to holder, or that has been in holder before.
+// Circles reports whether a message of holder is a dead letter whose own dead letter would go to holder, or that has been in holder before.
 // prefix is that of its consumer.
 func Circles(holder *api.StreamConfig, prefix, subject string) bool {
 	if !strings.HasPrefix(subject, Space) {

@@ -29,7 +29,7 @@ type Stored struct {
 	Consumers map[string]string
 
 	unsupported string              // offline reason found in the stream's own entry
-	files       *engine.StreamAsset // see LoadIntoMemory
+	files       *engine.StreamAsset // of a stream that was loaded into memory; they stay until DropFiles
 	consumers   []StoredConsumer    // result of the last Survey; nil: not read
 }
 

@@ -9,9 +9,9 @@ import (
 
 // These headers mark a dead letter, and those of its original headers that must have no effect on the stream that stores it.
 const (
-	LetterSpace    = "$DLQ."
-	LetterReason   = "Peregrine-Reason"
-	OriginalPrefix = "Peregrine-Original-"
+	DeadLetterSpace  = "$DLQ."
+	DeadLetterReason = "Peregrine-Reason"
+	OriginalPrefix   = "Peregrine-Original-"
 )
 
 // Republished marks the conditions of a republished message as those of the first stream.
@@ -27,16 +27,17 @@ var keys = []string{
 	Republished, Path,
 }
 
-var letterKeys = append([]string{api.HeaderMsgID.String(), "Peregrine-Consumer", "Peregrine-Deliveries", LetterReason, "Peregrine-Detail"},
+var deadLetterKeys = append(
+	[]string{api.HeaderMsgID.String(), "Peregrine-Consumer", "Peregrine-Deliveries", DeadLetterReason, "Peregrine-Detail"},
 	keys...)
 
 // Bytes returns the size of the parts of a header block that servers write. If the block has no other lines, all of it counts.
 func Bytes(header []byte) (n int) {
 	_, rest, _ := bytes.Cut(header, []byte("\r\n"))
 	own := keys
-	letter := bytes.Contains(header, []byte("\n"+LetterReason+":"))
+	letter := bytes.Contains(header, []byte("\n"+DeadLetterReason+":"))
 	if letter {
-		own = letterKeys
+		own = deadLetterKeys
 	}
 	for line := range bytes.Lines(rest) {
 		original := line

@@ -56,7 +56,7 @@ export function connections() {
     columns: [
       client, account, sent, minor(sentBytes), received, minor(number('out_byte_rate', 'Data out', byteRate)), pending,
       minor(number('stalls', 'Stalls', count, 'Times that the server stopped reading the client because a receiver was slow')),
-      minor(number('rate_pauses', 'Slowed', count, 'Times that a limit of rate paused the client')),
+      minor(number('rate_pauses', 'Slowed', count, 'Times that a rate limit paused the client')),
       minor(number('subscriptions', 'Subs', count, 'Subscriptions')), minor(number('rtt', 'RTT', duration, 'Round-trip time')), minor(number('opened', 'Opened', ago)),
     ],
     empty: () => empty('No client is connected', 'Connect one, for example with the nats command:', natsCommand('sub hello')),

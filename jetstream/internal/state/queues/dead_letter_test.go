@@ -13,7 +13,7 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// A message comes out of its letter as it went in, and none of its headers acts on the target.
+// A message comes out of its dead letter as it went in, and none of its headers acts on the target.
 func FuzzLetter(f *testing.F) {
 	for _, name := range []string{"Colour", "Nats-Msg-Id", "Nats-TTL", "Nats-Expected-Stream", "Nats-Sequence", "Peregrine-Reason",
 		"Peregrine-Original-Nats-TTL"} {
@@ -44,25 +44,25 @@ func FuzzLetter(f *testing.F) {
 	})
 }
 
-// Any client of the account can write a list, and the header of a letter.
+// Any client of the account can write a list, and the header of a dead letter.
 func FuzzList(f *testing.F) {
 	stored := store.Message{Seq: 2, Subject: []byte("a"), Header: []byte("NATS/1.0\r\nNats-Msg-Id: 1")}
-	list := &ListResponse{Identity: "two\nlines", Last: 2, Letters: AppendLetter(nil, &stored)}
+	list := &ListResponse{Identity: "two\nlines", Last: 2, DeadLetters: AppendDeadLetter(nil, &stored)}
 	text := EncodeList(list, []store.Message{{}, stored})
 	if got, err := DecodeList(text); err != nil || !reflect.DeepEqual(got, list) {
 		f.Fatalf("got %+v and %v, want %+v", got, err, list)
 	}
 	f.Add(text)
-	f.Add(list.Letters)
+	f.Add(list.DeadLetters)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, _ := DecodeList(b); r == nil {
 			t.Fatal("the list is nil")
 		}
-		letter, rest, ok := CutLetter(b)
+		letter, rest, ok := CutDeadLetter(b)
 		if !ok {
 			return
 		}
-		if again, _, _ := CutLetter(AppendLetter(nil, &letter)); len(rest) >= len(b) || !reflect.DeepEqual(again, letter) {
+		if again, _, _ := CutDeadLetter(AppendDeadLetter(nil, &letter)); len(rest) >= len(b) || !reflect.DeepEqual(again, letter) {
 			t.Errorf("%+v has become %+v", letter, again)
 		}
 		if m, _ := Open(&letter, "", nil); m.Header != nil && !bytes.HasSuffix(m.Header, []byte("\n\r\n")) {

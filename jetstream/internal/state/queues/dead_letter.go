@@ -13,13 +13,13 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// Space begins the subject of every letter.
-const Space = serverheaders.LetterSpace
+// Space begins the subject of every dead letter.
+const Space = serverheaders.DeadLetterSpace
 
-// Prefix returns the beginning of the subjects of a consumer's letters.
+// Prefix returns the beginning of the subjects of a consumer's dead letters.
 func Prefix(stream, consumer string) string { return Space + stream + "." + consumer + "." }
 
-// These are the headers that a letter gets. Package serverheaders has to know them.
+// These are the headers that a dead letter gets. Package serverheaders has to know them.
 const (
 	headerID         = "Nats-Msg-Id"
 	headerStream     = "Nats-Stream"
@@ -28,7 +28,7 @@ const (
 	headerTime       = "Nats-Time-Stamp"
 	headerConsumer   = "Peregrine-Consumer"
 	headerDeliveries = "Peregrine-Deliveries"
-	headerReason     = serverheaders.LetterReason
+	headerReason     = serverheaders.DeadLetterReason
 	headerDetail     = "Peregrine-Detail"
 
 	originalPrefix = serverheaders.OriginalPrefix
@@ -37,13 +37,14 @@ const (
 var ownHeaders = []string{headerID, headerStream, headerSubject, headerSequence, headerTime, headerConsumer, headerDeliveries,
 	headerReason, headerDetail}
 
-// renamed has the beginnings of the header lines that get originalPrefix: those that act on a stream, and those that a letter has, too.
+// renamed has the beginnings of the header lines that get originalPrefix: those that act on a stream, and those that a dead letter has,
+// too.
 var renamed = append([]string{
 	"Nats-Expected-", "Nats-TTL", "Nats-Rollup", "Nats-Batch-", "Nats-Schedule", "Nats-Incr", "Nats-Counter-", "Nats-Marker-Reason",
 	"Nats-Required-Api-Level", "Nats-Request-Info", "Nats-Trace-", originalPrefix,
 }, ownHeaders...)
 
-// AppendHeader appends the header block of the letter for a failed message.
+// AppendHeader appends the header block of the dead letter for a failed message.
 func AppendHeader(dst []byte, stream, name string, f *consumer.Failure, m *store.Message) []byte {
 	var scratch [96]byte
 	dst = append(codec.AppendHeaderStart(dst), headerID+": "...)
@@ -87,8 +88,9 @@ func linesOf(header []byte) []byte {
 	return lines
 }
 
-// Open returns the message in a letter, and the identity of its failure. The subject of the letter must begin with prefix. A message
-// that the server has not written is taken as it is. The result refers to the letter's memory and to buffer, which it may overwrite.
+// Open returns the message in a dead letter, and the identity of its failure. The subject of the dead letter must begin with prefix. A
+// message that the server has not written is taken as it is. The result refers to the dead letter's memory and to buffer, which it may
+// overwrite.
 func Open(letter *store.Message, prefix string, buffer []byte) (m store.Message, f consumer.Failure) {
 	m = store.Message{Subject: letter.Subject[len(prefix):], Payload: letter.Payload, Time: letter.Time}
 	header := codec.AppendHeaderStart(buffer[:0])
@@ -117,7 +119,7 @@ func Open(letter *store.Message, prefix string, buffer []byte) (m store.Message,
 	return m, f
 }
 
-// parseID reads the three numbers at the end of a letter's id. Missing ones are 0.
+// parseID reads the three numbers at the end of a dead letter's id. Missing ones are 0.
 func parseID(id string) consumer.Failure {
 	var numbers [3]uint64
 	for i := range slices.Backward(numbers[:]) {
