@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/internal/testworld/poll"
 )
 
 // patience bounds every wait here; reaching it is a failure.
@@ -76,11 +78,8 @@ func generate(t *testing.T, args ...string) *generator {
 // await repeats look until it holds.
 func (g *generator) await(what string, look func() bool) {
 	g.t.Helper()
-	for deadline := time.Now().Add(patience); !look(); {
-		if time.Now().After(deadline) {
-			g.t.Fatalf("%s: not after %v; it said:\n%s", what, patience, g.out.String())
-		}
-		time.Sleep(2 * time.Millisecond) // the step between two looks
+	if !poll.Within(patience, 2*time.Millisecond, look) {
+		g.t.Fatalf("%s: not after %v; it said:\n%s", what, patience, g.out.String())
 	}
 }
 

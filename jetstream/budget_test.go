@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
@@ -102,12 +102,10 @@ func (c *coldCore) pull(name string, size int, seqs []int) (replies []string) {
 // await waits until done, which runs on the shard of S, returns true.
 func (c *coldCore) await(what string, done func(*engine.StreamAsset) bool) {
 	c.t.Helper()
-	for ok, end := false, time.Now().Add(patience); !ok; time.Sleep(5 * time.Millisecond) {
+	poll.Until(c.t, patience, what, func() (ok bool) {
 		c.withAsset("S", func(a *engine.StreamAsset) { ok = done(a) })
-		if !ok && time.Now().After(end) {
-			c.t.Fatalf("%s does not happen", what)
-		}
-	}
+		return ok
+	})
 }
 
 func upTo(first, last int) (seqs []int) {

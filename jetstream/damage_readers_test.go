@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/engine"
@@ -47,12 +48,12 @@ var storeReaders = []storeReader{
 	{name: "redelivery", before: deliverAll(""), run: func(d *damageTest) {
 		d.publish(0, victimAck, "", "-NAK")
 		d.receive(d.readable(damageVictim, damageLast-damageVictim))
-		d.poll("the end of the pending messages", d.drained)
+		poll.Until(d.t, damagePatience, "the end of the pending messages", d.drained)
 	}},
 	{name: "dead letter", before: deliverAll(`,"metadata":{"peregrine.dead_letters":"true"}`), run: func(d *damageTest) {
 		d.publish(0, victimAck, "", "+TERM")
 		d.receive([]int{damageLast})
-		d.poll("the end of the pending messages", d.drained)
+		poll.Until(d.t, damagePatience, "the end of the pending messages", d.drained)
 		if !d.loses() && string(d.message("DLQ", 1).Data) != damagePayload(damageVictim) {
 			d.t.Error("the dead letter differs")
 		}
@@ -172,7 +173,7 @@ var storeReaders = []storeReader{
 		d.holds(0)
 	}},
 	{name: "TTL", config: `,"allow_msg_ttl":true`, headers: []string{"Nats-TTL: 1h"}, run: func(d *damageTest) {
-		d.poll("the expiry", func() (done bool) {
+		poll.Until(d.t, damagePatience, "the expiry", func() (done bool) {
 			d.withAsset("S", func(a *engine.StreamAsset) {
 				_, err := a.Messages.Expire(time.Now().Add(2*time.Hour).UnixNano(), 100)
 				done = err == nil
@@ -188,7 +189,7 @@ var storeReaders = []storeReader{
 		if d.loses() {
 			want = "fallback"
 		}
-		d.poll("the scheduled message", func() bool { return d.ask(apiPrefix+"DIRECT.GET.S.s.out", "").Payload == want })
+		poll.Until(d.t, damagePatience, "the scheduled message", func() bool { return d.ask(apiPrefix+"DIRECT.GET.S.s.out", "").Payload == want })
 	}},
 
 	{name: "mirror", run: copies(api.StreamConfig{Name: "COPY", Mirror: &api.StreamSource{Name: "S"}})},
@@ -197,7 +198,7 @@ var storeReaders = []storeReader{
 	{name: "pin of a backup or catch-up", run: archives((*damageTest).pinned)},
 	{name: "compaction", run: func(d *damageTest) {
 		d.request(apiPrefix+"STREAM.MSG.DELETE.S", `{"seq":1}`)
-		d.poll("the removal of the old file", func() bool {
+		poll.Until(d.t, damagePatience, "the removal of the old file", func() bool {
 			d.withAsset("S", func(a *engine.StreamAsset) { // as the engine does after some seconds
 				a.Messages.Trim(0)
 				a.Messages.Wipe()
@@ -228,7 +229,7 @@ func consumes(config string, first, step int) func(*damageTest) {
 		d.consumer("C", config)
 		d.request("s.1.new", damagePayload(damageLast+1))
 		d.receive(append(d.readable(first, step), damageLast+1))
-		d.poll("the end of the pending messages", d.drained)
+		poll.Until(d.t, damagePatience, "the end of the pending messages", d.drained)
 	}
 }
 
@@ -299,7 +300,9 @@ func (d *damageTest) getVictim(endpoint, body string) {
 		}
 	}
 	unreadable(d.ask(apiPrefix+endpoint, body))
-	d.poll("the report of the loss", func() bool { return d.count("21 to 21 are lost") == 1 && d.js.Load().Survey().LostMessages == 1 })
+	poll.Until(d.t, damagePatience, "the report of the loss", func() bool {
+		return d.count("21 to 21 are lost") == 1 && d.js.Load().Survey().LostMessages == 1
+	})
 	unreadable(d.ask(apiPrefix+"DIRECT.GET.S", `{"seq":21}`))
 	d.request(apiPrefix+"DIRECT.GET.S", `{"seq":22}`)
 }
@@ -342,7 +345,7 @@ func (d *damageTest) stores(ack, subject, payload string, headers ...string) {
 
 func (d *damageTest) holds(msgs int) {
 	d.t.Helper()
-	d.poll(fmt.Sprint(msgs, " messages"), func() bool { return int(d.state().Msgs) == msgs })
+	poll.Until(d.t, damagePatience, fmt.Sprint(msgs, " messages"), func() bool { return int(d.state().Msgs) == msgs })
 }
 
 func (d *damageTest) lacks(seq int) {
@@ -362,7 +365,9 @@ func purges(body string, left int) func(*damageTest) {
 func copies(cfg api.StreamConfig) func(*damageTest) {
 	return func(d *damageTest) {
 		d.create(cfg)
-		d.poll("the last copy", func() bool { return !failed(d.ask(apiPrefix+"STREAM.MSG.GET.COPY", `{"last_by_subj":"s.1.41"}`)) })
+		poll.Until(d.t, damagePatience, "the last copy", func() bool {
+			return !failed(d.ask(apiPrefix+"STREAM.MSG.GET.COPY", `{"last_by_subj":"s.1.41"}`))
+		})
 		if n := d.until("COPY", func(*api.StreamInfo) bool { return true }).State.Msgs; int(n) != len(d.readable(1, 1)) {
 			d.t.Errorf("%d copies", n)
 		}
@@ -376,7 +381,7 @@ func archives(read func(*damageTest) ([]int, error)) func(*damageTest) {
 		if d.loses() && err == io.EOF {
 			d.t.Error("the first attempt reports no error")
 		}
-		d.poll("a complete copy", func() bool {
+		poll.Until(d.t, damagePatience, "a complete copy", func() bool {
 			if err != io.EOF {
 				got, err = read(d)
 			}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -227,20 +228,11 @@ func (d *damageTest) readable(first, step int) (seqs []int) {
 	return seqs
 }
 
-func (d *damageTest) poll(what string, done func() bool) {
-	d.t.Helper()
-	for end := time.Now().Add(damagePatience); !done(); time.Sleep(30 * time.Millisecond) {
-		if time.Now().After(end) {
-			d.t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
-
 // attempt runs a request that needs no damaged record. It may fail only during an outage, or while the stream is counted again.
 func (d *damageTest) attempt(what string, succeeds func() bool) {
 	d.t.Helper()
 	if d.fault.transient || (d.fault.record && d.fault.index) {
-		d.poll(what, succeeds)
+		poll.Until(d.t, damagePatience, what, succeeds)
 	} else if !succeeds() {
 		d.t.Fatalf("%s has failed", what)
 	}
@@ -288,7 +280,7 @@ func (d *damageTest) checkReports() {
 	if d.fault.transient {
 		text, other = other, text
 	}
-	d.poll("a line in the log", func() bool { return d.count(text) > 0 })
+	poll.Until(d.t, damagePatience, "a line in the log", func() bool { return d.count(text) > 0 })
 	d.ask(apiPrefix+"DIRECT.GET.S", `{"seq":1,"batch":100}`)
 	s := d.js.Load().Survey()
 	if d.count(text) != 1 || d.count(other) != 0 || d.count("are lost") > 1 {

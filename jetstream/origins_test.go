@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -16,18 +17,17 @@ import (
 func (c *testCore) until(name string, want func(*api.StreamInfo) bool) *api.StreamInfo {
 	c.t.Helper()
 	var r api.StreamInfoResponse
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	reached := poll.Within(patience, 5*time.Millisecond, func() bool {
+		r = api.StreamInfoResponse{}
 		if err := c.call("STREAM.INFO."+name, nil, &r); err != nil {
 			c.t.Fatal(err)
 		}
-		if want(r.StreamInfo) {
-			return r.StreamInfo
-		}
-		r = api.StreamInfoResponse{}
+		return want(r.StreamInfo)
+	})
+	if !reached {
+		c.t.Fatalf("%s stayed as it is: %+v mirror %+v sources %+v", name, r.State, r.Mirror, r.Sources)
 	}
-	c.call("STREAM.INFO."+name, nil, &r)
-	c.t.Fatalf("%s stayed as it is: %+v mirror %+v sources %+v", name, r.State, r.Mirror, r.Sources)
-	return nil
+	return r.StreamInfo
 }
 
 func (c *testCore) message(stream string, seq uint64) *api.StoredMsg {

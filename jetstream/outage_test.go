@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/outage"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -49,10 +50,8 @@ func (c outageTest) duringCalls(calls int64, f func()) {
 	c.disk.Down.Store(true)
 	defer c.disk.Down.Store(false)
 	f()
-	for end := time.Now().Add(patience); c.disk.Refused.Load() < calls; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.t.Fatalf("the server has given up after %d calls", c.disk.Refused.Load())
-		}
+	if !poll.Within(patience, 5*time.Millisecond, func() bool { return c.disk.Refused.Load() >= calls }) {
+		c.t.Fatalf("the server has given up after %d calls", c.disk.Refused.Load())
 	}
 }
 

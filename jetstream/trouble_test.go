@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 )
@@ -50,12 +50,7 @@ func (d *testDisk) Space() (vfs.Space, error) {
 // eventually asks again and again until done says true.
 func (c *testCore) eventually(what string, done func() bool) {
 	c.t.Helper()
-	limit := time.Now().Add(patience)
-	for !done() {
-		if time.Now().After(limit) {
-			c.t.Fatalf("in vain: %s", what)
-		}
-	}
+	poll.Stepping(c.t, patience, what, func() {}, done)
 }
 
 func (c *testCore) trouble() string {

@@ -9,6 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/cluster"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream"
 )
 
@@ -83,7 +84,7 @@ var linkedServers = map[string]func(t *testing.T) (from, to *Server){
 		}
 		from = start()
 		to = start(&url.URL{Scheme: "nats", Host: from.Routes().Addr().String()})
-		eventually(t, "all routes exist", nil, func() bool {
+		poll.Until(t, clientTimeout, "all routes exist", func() bool {
 			all := to.options().Cluster.PoolSize + len(to.options().Cluster.Accounts)
 			return len(from.RouteInfos(false)) == all && len(to.RouteInfos(false)) == all
 		})
@@ -155,7 +156,7 @@ func TestShapesAllocateNothing(t *testing.T) {
 					next = to
 					return c
 				}, scope, size)
-				eventually(t, "the interest has arrived", nil, func() bool { return from.global.Interest.HasInterest([]byte(scope + ".x")) })
+				poll.Until(t, clientTimeout, "the interest has arrived", func() bool { return from.global.Interest.HasInterest([]byte(scope + ".x")) })
 				r.allocates(t, 1, 0)
 			})
 		})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 
 	"golang.org/x/crypto/bcrypt"
 )
@@ -82,7 +83,7 @@ func TestPasswordsPlainAndHashed(t *testing.T) {
 		peer.send(connectLine(c.user, c.pass) + "PING\r\n")
 		if c.account == "" {
 			peer.refused("Authorization Violation")
-			eventually(t, "closed", nil, func() bool { return lastReason(t, s) == "Authentication Failure" })
+			poll.Until(t, clientTimeout, "closed", func() bool { return lastReason(t, s) == "Authentication Failure" })
 			continue
 		}
 		peer.expect("PONG")
@@ -91,7 +92,7 @@ func TestPasswordsPlainAndHashed(t *testing.T) {
 			t.Errorf("%s is %+v", c.user, got)
 		}
 		_ = peer.Close()
-		eventually(t, "closed", nil, func() bool { return s.Stats().Connections == 0 })
+		poll.Until(t, clientTimeout, "closed", func() bool { return s.Stats().Connections == 0 })
 	}
 	for _, secret := range []string{"p1", "p2", "$2a$"} {
 		if log.has(secret) {
@@ -111,7 +112,7 @@ func TestHashesAreComputedBesideTheLoops(t *testing.T) {
 	slow, _ := dialed(t, s)
 	slow.send(connectLine("hashed", "x") + "PING\r\n")
 	w := s.workers[0]
-	eventually(t, "the log-in waits", nil, func() bool {
+	poll.Until(t, clientTimeout, "the log-in waits", func() bool {
 		held := make(chan bool)
 		w.Loop.Post(func() {
 			any := false
@@ -164,7 +165,7 @@ func TestHeldSessionThatLeaves(t *testing.T) {
 	done := auth.next(t)
 	_ = c.Close()
 	done(nil, errors.New("no"))
-	eventually(t, "the session is gone", nil, func() bool { return s.Stats().Connections == 0 })
+	poll.Until(t, clientTimeout, "the session is gone", func() bool { return s.Stats().Connections == 0 })
 }
 
 // manualAuth lets a test answer when it likes.
@@ -223,7 +224,7 @@ func TestAccountConnectionLimit(t *testing.T) {
 	c.send(connectLine("a", "x"))
 	c.refused("maximum account active connections exceeded")
 	_ = in[1].Close()
-	eventually(t, "there is room again", nil, func() bool { return s.Stats().Connections == 1 })
+	poll.Until(t, clientTimeout, "there is room again", func() bool { return s.Stats().Connections == 1 })
 	c, _ = dialed(t, s)
 	c.send(connectLine("a", "x"))
 	c.sync()
@@ -287,6 +288,6 @@ func TestAuthenticatorsWordHolds(t *testing.T) {
 		{nil, &account.Denial{Kind: account.TooManyConnections}, "maximum account active connections exceeded", "Maximum Account Connections Exceeded"},
 	} {
 		ask(refusal.id, refusal.err).refused(refusal.text)
-		eventually(t, refusal.reason, nil, func() bool { return lastReason(t, s) == refusal.reason })
+		poll.Until(t, clientTimeout, refusal.reason, func() bool { return lastReason(t, s) == refusal.reason })
 	}
 }

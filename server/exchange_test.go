@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 	"peregrine/sublist"
 	"peregrine/sublist/transform"
 )
@@ -318,7 +319,7 @@ func TestStreamImportsCountForTheMaximum(t *testing.T) {
 	from.sync()
 	to.expect("MSG s.a 1 1", "1", "MSG s.a 1 1", "1")
 	to.sync()
-	eventually(t, "the share in the other account gone", to.sync, func() bool {
+	poll.Stepping(t, clientTimeout, "the share in the other account gone", to.sync, func() bool {
 		return !s.accounts.find("A").Interest.HasInterest([]byte("s.a"))
 	})
 }

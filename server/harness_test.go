@@ -154,17 +154,3 @@ func (c *client) expect(lines ...string) {
 		}
 	}
 }
-
-// eventually waits until ok holds, looking again after each call of step; without one
-// it lets a moment pass.
-func eventually(t testing.TB, what string, step func(), ok func() bool) {
-	t.Helper()
-	if step == nil {
-		step = func() { time.Sleep(time.Millisecond) }
-	}
-	for deadline := time.Now().Add(clientTimeout); !ok(); step() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not so after %v", what, clientTimeout)
-		}
-	}
-}

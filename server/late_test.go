@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 // A client that was accepted just as lame duck mode began is sent away at once. The grace
@@ -18,7 +19,7 @@ func TestLateConnectionInLameDuckMode(t *testing.T) {
 	s, _ := startServer(t, func(o *Options) { o.LameDuckGracePeriod, o.LameDuckDuration = time.Hour, 2*time.Hour })
 	early := connect(t, s)
 	go s.LameDuck()
-	eventually(t, "lame duck mode begins", nil, s.InLameDuck)
+	poll.Until(t, clientTimeout, "lame duck mode begins", s.InLameDuck)
 	late, err := s.InProcessConn() // takes the way of a socket that a listener has accepted
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +29,7 @@ func TestLateConnectionInLameDuckMode(t *testing.T) {
 	if b, err := io.ReadAll(late); len(b) > 0 || err != nil {
 		t.Errorf("the late client gets %q, %v", b, err)
 	}
-	eventually(t, "the record is there", early.sync, func() bool { return len(s.ClosedConnections()) == 1 })
+	poll.Stepping(t, clientTimeout, "the record is there", early.sync, func() bool { return len(s.ClosedConnections()) == 1 })
 	if r := s.ClosedConnections()[0].Reason; r != "Server Shutdown" {
 		t.Errorf("reason %q", r)
 	}

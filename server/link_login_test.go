@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 // The hashes of other servers wait for their turn, and a server that has left by then is not judged.
@@ -45,7 +46,7 @@ func TestServersThatHaveLeftCostNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			stays := guess()
-			eventually(t, "both wait for their turn", nil, func() bool { return waiting() == 2 })
+			poll.Until(t, clientTimeout, "both wait for their turn", func() bool { return waiting() == 2 })
 			release()
 			stays.expect("-ERR 'Authorization Violation'")
 			if rest, _ := io.ReadAll(leaves.r); len(rest) > 0 {

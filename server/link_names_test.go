@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/cluster"
+	"peregrine/internal/testworld/poll"
 )
 
 // names is a name service whose answer a test can change. It has the same addresses for each name.
@@ -67,9 +68,9 @@ func TestRouteNameIncludesItself(t *testing.T) {
 	a, log := startNamed(t, &n, func(o *Options) {
 		o.Cluster = &ClusterOptions{Name: "c", Host: own, Port: port, Routes: nameAt(port), AuthTimeout: clientTimeout}
 	})
-	eventually(t, "the server has met itself", nil, func() bool { return log.has("Duplicate Route") })
+	poll.Until(t, clientTimeout, "the server has met itself", func() bool { return log.has("Duplicate Route") })
 	n.set(own, far)
-	eventually(t, "all routes exist", nil, func() bool {
+	poll.Until(t, clientTimeout, "all routes exist", func() bool {
 		return len(a.RouteInfos(false)) == a.options().Cluster.PoolSize+len(a.options().Cluster.Accounts)
 	})
 	if log.hasLevel("ERR") {
@@ -96,7 +97,7 @@ func TestRemoteNameIncludesItself(t *testing.T) {
 			}}
 	})
 	looks := 0 // 30 s are the pause after a loop
-	eventually(t, "the hub has its leaf node", func() { looks++; time.Sleep(10 * time.Millisecond) },
+	poll.Stepping(t, clientTimeout, "the hub has its leaf node", func() { looks++; time.Sleep(10 * time.Millisecond) },
 		func() bool { return len(hub.LeafNodeInfos(false)) == 1 })
 	if !log.has("same cluster name") || looks > 2000 {
 		t.Errorf("after %d looks: %q", looks, log.lines)
@@ -118,7 +119,7 @@ func TestGatewayNameIncludesItself(t *testing.T) {
 			{Name: "B", URLs: nameAt(port)},
 		}}
 	})
-	eventually(t, "the server has met itself", nil, func() bool { return log.has(`remote gateway name is "A"`) })
+	poll.Until(t, clientTimeout, "the server has met itself", func() bool { return log.has(`remote gateway name is "A"`) })
 	n.set(own, far)
-	eventually(t, "both links exist", nil, func() bool { return len(b.GatewayInfos(false)) == 2 })
+	poll.Until(t, clientTimeout, "both links exist", func() bool { return len(b.GatewayInfos(false)) == 2 })
 }

@@ -14,6 +14,7 @@ import (
 	"peregrine/account"
 	"peregrine/internal/certs"
 	"peregrine/internal/delivery"
+	"peregrine/internal/testworld/poll"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )
@@ -143,7 +144,7 @@ func TestAddedListenerFollowsTheServersLife(t *testing.T) {
 		defer close(left)
 		s.LameDuck()
 	}()
-	eventually(t, "the port is closed", nil, func() bool { return log.has("toy: stop accepting") })
+	poll.Until(t, clientTimeout, "the port is closed", func() bool { return log.has("toy: stop accepting") })
 	ann.toyAsks("still here", "still here")
 
 	s.Shutdown()

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 // blockHashes keeps the workers for password hashes busy until release is called. waiting returns
@@ -78,7 +79,7 @@ func TestClientsThatHaveLeftCostNothing(t *testing.T) {
 	if err := pipe.Conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "those that left are gone", nil, func() bool { return s.Stats().Connections == 1 })
+	poll.Until(t, clientTimeout, "those that left are gone", func() bool { return s.Stats().Connections == 1 })
 	release()
 	pipe.expect("PING", "PONG")
 	if n := s.Stats().FailedLogins; n != 0 {
@@ -93,5 +94,5 @@ func TestFailedLoginsAreCounted(t *testing.T) {
 		c.send(connectLine("u", pass) + "PING\r\n")
 		c.line()
 	}
-	eventually(t, "two failures", nil, func() bool { return s.Stats().FailedLogins == 2 })
+	poll.Until(t, clientTimeout, "two failures", func() bool { return s.Stats().FailedLogins == 2 })
 }

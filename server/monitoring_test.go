@@ -11,6 +11,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/internal/system"
+	"peregrine/internal/testworld/poll"
 )
 
 // program answers every service with what it was asked.
@@ -168,7 +169,7 @@ func TestRequestsOfAccountsShareQueue(t *testing.T) {
 	request := "PUB $SYS.REQ.SERVER.PING.CONNZ rep 0\r\n\r\n"
 	a, b := connectAs(t, s, "A"), connectAs(t, s, "B")
 	a.send("SUB rep 1\r\n" + request)
-	eventually(t, "one is being answered", a.sync, func() bool { return p.asked.Load() == 1 })
+	poll.Stepping(t, clientTimeout, "one is being answered", a.sync, func() bool { return p.asked.Load() == 1 })
 	a.send(strings.Repeat(request, share+more))
 	for range more {
 		a.expect("HMSG rep 1 58 58", "NATS/1.0 503", "Nats-Subject: $SYS.REQ.SERVER.PING.CONNZ", "", "")

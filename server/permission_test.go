@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 // permitted starts a server with a user me who may do p, and one who may do
@@ -73,7 +74,7 @@ func TestDeniedDeliveries(t *testing.T) {
 		}
 		_ = me.Close()
 		_ = any.Close()
-		eventually(t, "both are gone", nil, func() bool { return s.Stats().Connections == 0 })
+		poll.Until(t, clientTimeout, "both are gone", func() bool { return s.Stats().Connections == 0 })
 	}
 }
 

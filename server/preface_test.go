@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"peregrine/internal/testworld/poll"
 )
 
 // proxyV2 makes a header of version 2.
@@ -54,7 +56,7 @@ func TestProxyProtocol(t *testing.T) {
 				t.Errorf("%q: %+v", header, infos)
 			}
 			_ = nc.Close()
-			eventually(t, "no connection", nil, func() bool { return len(s.OpenConnections(ConnQuery{})) == 0 })
+			poll.Until(t, clientTimeout, "no connection", func() bool { return len(s.OpenConnections(ConnQuery{})) == 0 })
 		}
 	}
 }
@@ -101,7 +103,7 @@ func TestProxySmuggling(t *testing.T) {
 		"invalid dest port", "v1 line too long", "IPv4 address data too short: 5 bytes", "invalid version 0x30",
 		"Error reading PROXY protocol header from 127.0.0.1:", "failed to read protocol version: unexpected EOF",
 	} {
-		eventually(t, line, nil, func() bool { return log.has(line) })
+		poll.Until(t, clientTimeout, line, func() bool { return log.has(line) })
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 // reloaded gives a running server another directory.
@@ -167,7 +168,7 @@ func TestReloadForgetsAccounts(t *testing.T) {
 	reloaded(t, s, users(&account.User{Name: "g", Password: "x"}))
 	a.ended()
 	g.sync()
-	eventually(t, "nothing is left", nil, func() bool { return s.Stats().Subscriptions == 0 })
+	poll.Until(t, clientTimeout, "nothing is left", func() bool { return s.Stats().Subscriptions == 0 })
 }
 
 // An answer of before a reload does not let anybody in.

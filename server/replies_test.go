@@ -9,6 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/internal/delivery"
+	"peregrine/internal/testworld/poll"
 	"peregrine/internal/testworld/stall"
 )
 
@@ -93,7 +94,7 @@ func TestRequestsAreForgotten(t *testing.T) {
 	server.sync()
 	asker.send("SUB in 1\r\nPUB work in 0\r\n\r\n")
 	reply := server.request()
-	eventually(t, "the request that timed out", server.sync, func() bool { return idle(a, b) })
+	poll.Stepping(t, clientTimeout, "the request that timed out", server.sync, func() bool { return idle(a, b) })
 	server.send("PUB " + reply + " 4\r\nlate\r\n")
 	server.sync()
 	asker.sync()
@@ -119,7 +120,7 @@ func TestShortThresholdAmongLongOnes(t *testing.T) {
 		begun := time.Now()
 		asker.send("PUB quick in 0\r\n\r\n")
 		server.request()
-		eventually(t, "the request with little time", server.sync, func() bool { return owed(a) == 1 })
+		poll.Stepping(t, clientTimeout, "the request with little time", server.sync, func() bool { return owed(a) == 1 })
 		if took := time.Since(begun); took >= 2500*time.Millisecond {
 			return fmt.Errorf("the request ended after %v", took)
 		}
@@ -145,7 +146,7 @@ func TestRequestsEndWithTheirInbox(t *testing.T) {
 			t.Fatalf("%d answers owed, want 2", n)
 		}
 		end(asker)
-		eventually(t, sub, server.sync, func() bool { return idle(a, b) })
+		poll.Stepping(t, clientTimeout, sub, server.sync, func() bool { return idle(a, b) })
 	}
 	ask("SUB in.1 1\r\nSUB in.2 2", func(c *client) { c.send("UNSUB 1\r\nUNSUB 2\r\n"); c.sync() })
 	ask("SUB in.* 1", func(c *client) { c.send("UNSUB 1\r\n"); c.sync() })

@@ -4,6 +4,8 @@ import (
 	"net/url"
 	"testing"
 	"time"
+
+	"peregrine/internal/testworld/poll"
 )
 
 func startRouted(t *testing.T, routes ...*url.URL) *Server {
@@ -16,7 +18,7 @@ func startRouted(t *testing.T, routes ...*url.URL) *Server {
 // joinRouted starts a second server, and waits for its routes to the first.
 func joinRouted(t *testing.T, first *Server) *Server {
 	second := startRouted(t, &url.URL{Scheme: "nats", Host: first.Routes().Addr().String()})
-	eventually(t, "all routes exist", nil, func() bool {
+	poll.Until(t, clientTimeout, "all routes exist", func() bool {
 		all := second.options().Cluster.PoolSize + len(second.options().Cluster.Accounts)
 		return len(second.RouteInfos(false)) == all && len(first.RouteInfos(false)) == all
 	})

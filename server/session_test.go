@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/loop"
 )
 
@@ -42,7 +43,7 @@ func TestAutoUnsubscribeIsExactAcrossLoops(t *testing.T) {
 	if n != max {
 		t.Errorf("%d of %d messages arrived", n, max)
 	}
-	eventually(t, "the subscription is gone", sub.drainPing, func() bool { return s.Stats().Subscriptions == 1 })
+	poll.Stepping(t, clientTimeout, "the subscription is gone", sub.drainPing, func() bool { return s.Stats().Subscriptions == 1 })
 }
 
 // drainPing makes a round trip, skipping what else arrives.
@@ -71,7 +72,7 @@ func TestNothingIsLeftOfClosedSessions(t *testing.T) {
 	}
 	many.sync()
 	_ = many.Close()
-	eventually(t, "all are gone", keep.sync, func() bool {
+	poll.Stepping(t, clientTimeout, "all are gone", keep.sync, func() bool {
 		st := s.Stats()
 		return st.Connections == 1 && st.Subscriptions == 0 && st.Chunks == 0 && st.Shared == 0
 	})
@@ -129,7 +130,7 @@ func TestConnectionLimit(t *testing.T) {
 		t.Errorf("after the refusal: %v", err)
 	}
 	_ = second.Close()
-	eventually(t, "there is room again", nil, func() bool { return s.Stats().Connections == 1 })
+	poll.Until(t, clientTimeout, "there is room again", func() bool { return s.Stats().Connections == 1 })
 	connect(t, s)
 	if !log.has("maximum connections exceeded") {
 		t.Error("nothing in the log")
@@ -163,7 +164,7 @@ func TestStaleConnection(t *testing.T) {
 	if b, err := c.r.ReadByte(); err == nil { // a reset if CONNECT came after the end
 		t.Errorf("after it: %q", b)
 	}
-	eventually(t, "the record is there", nil, func() bool { return len(s.ClosedConnections()) == 1 })
+	poll.Until(t, clientTimeout, "the record is there", func() bool { return len(s.ClosedConnections()) == 1 })
 	if r := s.ClosedConnections()[0].Reason; r != "Stale Connection" {
 		t.Errorf("reason %q", r)
 	}
@@ -183,7 +184,9 @@ func TestSlowConsumerIsClosed(t *testing.T) {
 	other.send("SUB bar 1\r\n")
 	other.sync()
 	message := fmt.Sprintf("PUB foo %d\r\n%s\r\n", 64<<10, strings.Repeat("x", 64<<10))
-	eventually(t, "the slow one is closed", func() { pub.send(message) }, func() bool { return s.Stats().SlowConsumers == 1 })
+	poll.Stepping(t, clientTimeout, "the slow one is closed", func() { pub.send(message) }, func() bool {
+		return s.Stats().SlowConsumers == 1
+	})
 	pub.send("PUB bar 2\r\nok\r\n")
 	other.expect("MSG bar 1 2", "ok")
 	if !log.has("Slow Consumer Detected: MaxPending of 2097152 Exceeded") {
@@ -199,7 +202,7 @@ func TestWriteDeadline(t *testing.T) {
 	pub := connect(t, s)
 	message := fmt.Sprintf("PUB foo %d\r\n%s\r\n", 64<<10, strings.Repeat("x", 64<<10))
 	sent := 0
-	eventually(t, "the slow one is closed", func() {
+	poll.Stepping(t, clientTimeout, "the slow one is closed", func() {
 		if sent < 300 { // more than the sockets hold, less than max_pending
 			sent++
 			pub.send(message)
@@ -219,7 +222,7 @@ func TestLateWritesCount(t *testing.T) {
 	onSession(func(c *session) { c.Late(c.Conn); c.Late(c.Conn); c.Recovered(c.Conn, loop.Lag{}); c.Late(c.Conn) })
 	c.sync()
 	onSession(func(c *session) { c.Conn.Abort(loop.ErrWriteDeadline) })
-	eventually(t, "the end counts", nil, func() bool { return s.Stats().SlowConsumers == 4 })
+	poll.Until(t, clientTimeout, "the end counts", func() bool { return s.Stats().SlowConsumers == 4 })
 	if n := s.global.SlowConsumers.Load(); n != 4 {
 		t.Errorf("the account counts %d, want 4", n)
 	}

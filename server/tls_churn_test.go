@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/loop"
 )
 
@@ -54,7 +55,7 @@ func TestTLSChurn(t *testing.T) {
 			t.Logf("left: %+v, before: %+v", now, before)
 		}
 	}()
-	eventually(t, "nothing is left", nil, func() bool {
+	poll.Until(t, clientTimeout, "nothing is left", func() bool {
 		now.chunks, now.shared = loop.BuffersInUse()
 		now.conns, now.goroutines, now.files = s.Stats().Connections, runtime.NumGoroutine(), openFiles(t)
 		return now.conns == 1 && now.chunks == chunks && now.shared == shared && now.goroutines <= goroutines && now.files <= files

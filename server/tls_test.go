@@ -17,6 +17,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/internal/certs"
+	"peregrine/internal/testworld/poll"
 )
 
 // authority signs certificates for tests.
@@ -147,7 +148,7 @@ func ended(c net.Conn) string {
 // closedAs waits until a connection has ended for a reason.
 func closedAs(t *testing.T, s *Server, reason string) {
 	t.Helper()
-	eventually(t, "a connection closed as "+reason, nil, func() bool {
+	poll.Until(t, clientTimeout, "a connection closed as "+reason, func() bool {
 		for _, c := range s.ClosedConnections() {
 			if c.Reason == reason {
 				return true
@@ -237,7 +238,7 @@ func TestTLSRefusals(t *testing.T) {
 				}
 			}
 			closedAs(t, s, "TLS Handshake Failure")
-			eventually(t, c.log, nil, func() bool { return log.has(c.log) })
+			poll.Until(t, clientTimeout, c.log, func() bool { return log.has(c.log) })
 		})
 	}
 	s, _ := startTLSServer(t, a, func(o *Options) { o.TLS.Verify, o.TLS.Pinned = true, []string{certs.KeySum(good.Leaf)} })
@@ -265,7 +266,7 @@ func TestTLSWithoutTLS(t *testing.T) {
 	silent := rawDial(t, s)
 	readInfo(t, silent)
 	_ = ended(silent)
-	eventually(t, "the timeout in the log", nil, func() bool { return log.has("TLS handshake timeout") })
+	poll.Until(t, clientTimeout, "the timeout in the log", func() bool { return log.has("TLS handshake timeout") })
 }
 
 func TestTLSMixed(t *testing.T) {
@@ -282,7 +283,7 @@ func TestTLSMixed(t *testing.T) {
 	s, _ = startTLSServer(t, a, func(o *Options) { o.TLS.AllowNonTLS, o.TLS.Timeout = true, 50*time.Millisecond })
 	late := newClient(t, rawDial(t, s)) // says nothing until its choice is made for it
 	late.line()
-	eventually(t, "the choice is made", nil, func() bool { return inPhase(s, awaitingChoice) == 0 })
+	poll.Until(t, clientTimeout, "the choice is made", func() bool { return inPhase(s, awaitingChoice) == 0 })
 	late.sync()
 }
 
@@ -353,7 +354,7 @@ func TestTLSRateLimit(t *testing.T) {
 	a := newAuthority(t)
 	s, log := startTLSServer(t, a, func(o *Options) { o.TLS.RateLimit = 3 })
 	tries, refused := 0, false
-	eventually(t, "a handshake is refused", nil, func() bool {
+	poll.Until(t, clientTimeout, "a handshake is refused", func() bool {
 		nc := rawDial(t, s)
 		readInfo(t, nc)
 		_ = nc.(*net.TCPConn).CloseWrite() // ends a handshake that has begun
@@ -364,7 +365,7 @@ func TestTLSRateLimit(t *testing.T) {
 		t.Errorf("handshake %d was refused", tries)
 	}
 	closedAs(t, s, "Maximum Connections Exceeded")
-	eventually(t, "the count in the log", nil, func() bool { return log.has("connections due to TLS rate limiting") })
+	poll.Until(t, clientTimeout, "the count in the log", func() bool { return log.has("connections due to TLS rate limiting") })
 }
 
 // TestTLSReload: a new certificate is shown to new clients, old ones stay;
@@ -433,7 +434,7 @@ func TestTLSMapsUsers(t *testing.T) {
 			t.Errorf("%+v, want %s", infos, user)
 		}
 		_ = c.Close()
-		eventually(t, "no connection", nil, func() bool { return len(s.OpenConnections(ConnQuery{})) == 0 })
+		poll.Until(t, clientTimeout, "no connection", func() bool { return len(s.OpenConnections(ConnQuery{})) == 0 })
 	}
 	for _, name := range []string{"eve", "carl"} {
 		c, _, err := upgrade(t, s, a.client(a.issue(t, name, func(c *x509.Certificate) { c.DNSNames = []string{name} })))

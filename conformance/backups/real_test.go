@@ -19,6 +19,7 @@ import (
 	"peregrine/conformance/harness"
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/testworld/poll"
 )
 
 // Both servers listen only on loopback, and send nothing to their makers.
@@ -70,7 +71,7 @@ func useRealServer(t *testing.T, address string) {
 	}
 	admin := harness.Value(minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(testKey, testSecret, ""), Region: "us-east-1"}))
 	store := open("s3://backups/pages", testSecret)
-	harness.PollFor(t, 3*time.Minute, "a bucket that takes objects", func() bool {
+	poll.Until(t, 3*time.Minute, "a bucket that takes objects", func() bool {
 		_ = admin.MakeBucket(ctx, "backups", minio.MakeBucketOptions{}) // the write tells whether it exists
 		return store.Put(ctx, "meta/first", []byte("x")) == nil
 	})
@@ -114,7 +115,7 @@ func backUpPruneAndRestore(t *testing.T, address string, repository objects.Stor
 	awaitListed(t, "S=80", "-c", conf)
 	harness.Value(0, stream.Purge(ctx, jetstream.WithPurgeKeep(10)))
 	awaitListed(t, "S=10", "-c", conf)
-	harness.PollFor(t, 2*time.Minute, "pruning", func() bool {
+	poll.Until(t, 2*time.Minute, "pruning", func() bool {
 		var size int64
 		for _, o := range harness.Value(repository.List(ctx, "packs")) {
 			size += o.Size

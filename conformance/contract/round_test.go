@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 const (
@@ -302,7 +303,7 @@ func (r *round) awaitInterest(targets []probeTarget) {
 			return s.probes[target.probe]
 		})
 	}
-	known := harness.Within(harness.Patience, 5*time.Millisecond, func() bool {
+	known := poll.Within(harness.Patience, 5*time.Millisecond, func() bool {
 		targets = slices.DeleteFunc(targets, reached)
 		for _, target := range targets {
 			var b strings.Builder
@@ -419,7 +420,7 @@ func (s *subscription) awaitMessage(bursts int) {
 
 // settle waits until no message is missing, or until waiting cannot make the round right.
 func (r *round) settle() (violations []violation) {
-	harness.Within(harness.Patience, 20*time.Millisecond, func() bool {
+	poll.Within(harness.Patience, 20*time.Millisecond, func() bool {
 		violations = r.judge()
 		return len(violations) == 0 || slices.ContainsFunc(violations, violation.final)
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // counts is what clients may leave behind in a server.
@@ -56,7 +57,7 @@ func count(t *testing.T, s *harness.Server) (c counts) {
 func returnTo(t *testing.T, s *harness.Server, before counts) {
 	t.Helper()
 	var now counts
-	returned := harness.Within(harness.Patience, 0, func() bool {
+	returned := poll.Within(harness.Patience, 0, func() bool {
 		now = count(t, s)
 		return now.Files <= before.Files && now.same(before)
 	})

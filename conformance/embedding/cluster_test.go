@@ -16,6 +16,7 @@ import (
 
 	"peregrine"
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // A trio is three embedded servers with replicated JetStream.
@@ -117,7 +118,7 @@ func (c *trio) retry(i int, what string, f func(ctx context.Context, js jetstrea
 
 func (c *trio) await(what string, f func() error) {
 	c.t.Helper()
-	if err := harness.Retry(time.Minute, 20*time.Millisecond, f); err != nil {
+	if err := poll.Retry(time.Minute, 20*time.Millisecond, f); err != nil {
 		c.t.Fatalf("%s: %v", what, err)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"peregrine/internal/testworld/poll"
 )
 
 // ClusterOptions describe a Cluster.
@@ -246,7 +248,7 @@ func (c *Cluster) AwaitHealth(servers ...int) {
 	c.t.Helper()
 	client := http.Client{Timeout: Patience}
 	for _, i := range servers {
-		healthy := Within(Patience, 50*time.Millisecond, func() bool {
+		healthy := poll.Within(Patience, 50*time.Millisecond, func() bool {
 			r, err := client.Get("http://" + c.pages[i] + "/healthz")
 			if err != nil {
 				c.t.Fatalf("n%d: %v", i, err)

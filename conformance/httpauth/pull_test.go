@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 func TestPullGetsItsMessage(t *testing.T) {
@@ -36,7 +37,7 @@ func TestPullEndsWhenItsClientLeaves(t *testing.T) {
 	harness.Poll(t, "the pull", func() bool { return waiting() == 1 })
 	harness.Must(t, c.Close())
 	const beforeOtherRequestsEnd = 9 * time.Second
-	harness.PollFor(t, beforeOtherRequestsEnd, "the end of the pull", func() bool { return waiting() == 0 })
+	poll.Until(t, beforeOtherRequestsEnd, "the end of the pull", func() bool { return waiting() == 0 })
 	s.want(200, "POST "+subjects+"s.a", "job")
 	same(t, "message", s.want(200, pull, "").body, "job")
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var patience = flag.Duration("patience", harness.Patience, "how `long` a step of a script waits")
@@ -380,7 +381,7 @@ func (p *player) all(subject, body string) {
 func (p *player) until(condition, step string) {
 	before, heading := p.out[len(p.out)-1], p.heading
 	times, ids := maps.Clone(p.steady.times), maps.Clone(p.steady.ids)
-	held := harness.Within(p.patience, 5*time.Millisecond, func() bool {
+	held := poll.Within(p.patience, 5*time.Millisecond, func() bool {
 		p.out[len(p.out)-1], p.heading = before, heading
 		p.steady.times, p.steady.ids = maps.Clone(times), maps.Clone(ids)
 		p.step(step)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // A rule is a setting of a stream with a message that the setting concerns. Before that message, the
@@ -311,7 +312,7 @@ func (c *cell) copies(members string) {
 	c.request("STREAM.CREATE.NAME_O", config("NAME_O", ownSubjects, c.rule.origin))
 	created := c.create(func() {
 		c.prelude()
-		if !harness.Within(harness.Patience, harness.Quiet, func() bool { return c.state().Last >= 2 }) {
+		if !poll.Within(harness.Patience, harness.Quiet, func() bool { return c.state().Last >= 2 }) {
 			c.t.Fatal("nothing is copied")
 		}
 	}, members)

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // An image is a list of files. Its processes run as root, unless the pod names a user.
@@ -112,7 +113,7 @@ func (c *container) backOff() {
 		c.state = fields{"waiting": fields{"reason": "CrashLoopBackOff"}}
 		c.restarts++
 	})
-	harness.Within(5*time.Second, tick, c.pod.ending.Load)
+	poll.Within(5*time.Second, tick, c.pod.ending.Load)
 }
 
 // stop runs the preStop hook, and then sends SIGTERM.

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // service connects to a ready pod of a namespace, as kube-proxy does.
@@ -97,7 +98,7 @@ func (l *load) count() int {
 func (l *load) advances(n int) {
 	l.t.Helper()
 	want := l.count() + n
-	harness.PollFor(l.t, patience, "acknowledgements from "+l.stream, func() bool { return l.count() >= want })
+	poll.Until(l.t, patience, "acknowledgements from "+l.stream, func() bool { return l.count() >= want })
 }
 
 // verify requires that the stream works, and that it has each acknowledged message once and in order. It returns the stream's info.
@@ -107,7 +108,7 @@ func (l *load) verify() *jetstream.StreamInfo {
 	acked := l.count()
 	var stream jetstream.Stream
 	var reader jetstream.Consumer
-	harness.Must(l.t, harness.Retry(patience, tick, func() (err error) {
+	harness.Must(l.t, poll.Retry(patience, tick, func() (err error) {
 		if stream, err = l.js.Stream(l.t.Context(), l.stream); err == nil {
 			reader, err = stream.OrderedConsumer(l.t.Context(), jetstream.OrderedConsumerConfig{})
 		}

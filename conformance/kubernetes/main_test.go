@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var (
@@ -59,7 +60,7 @@ func startControlPlane() {
 		"--endpoint-reconciler-type=none", "--cert-dir=certs", "--token-auth-file=tokens.csv", "--service-cluster-ip-range=10.96.0.0/16",
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=key.pem",
 		"--service-account-signing-key-file=key.pem")
-	must(harness.Retry(patience, 2*time.Second, func() error { return shell("kubectl --kubeconfig kubeconfig get --raw /readyz") }))
+	must(poll.Retry(patience, 2*time.Second, func() error { return shell("kubectl --kubeconfig kubeconfig get --raw /readyz") }))
 	must(shell("kubectl --kubeconfig kubeconfig --cache-dir cache create -f %q", testdata("cluster.yaml")))
 	daemon("kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0",
 		"--controllers=statefulset,deployment,replicaset,endpointslice,serviceaccount,garbagecollector,pvc-protection,disruption")

@@ -17,6 +17,7 @@ import (
 
 	"peregrine/conformance/harness"
 	"peregrine/conformance/manual"
+	"peregrine/internal/testworld/poll"
 )
 
 var (
@@ -79,7 +80,7 @@ func (r *release) stopWhileAPodLags(l *load, stop func()) {
 	defer frozen.signal(syscall.SIGCONT)
 	stop()
 	server := stopping.containers[0]
-	harness.PollFor(r.t, patience, "the signal to stop", func() bool { return server.logged("waits until") || server.logged("Entering lame") })
+	poll.Until(r.t, patience, "the signal to stop", func() bool { return server.logged("waits until") || server.logged("Entering lame") })
 	if !server.logged("Entering lame") {
 		l.advances(100)
 	}
@@ -87,7 +88,7 @@ func (r *release) stopWhileAPodLags(l *load, stop func()) {
 		r.t.Fatal("nats-2 stops while nats-0 lags")
 	}
 	frozen.signal(syscall.SIGCONT)
-	harness.PollFor(r.t, patience, "a new nats-2", func() bool { return r.pod("nats-2") != stopping })
+	poll.Until(r.t, patience, "a new nats-2", func() bool { return r.pod("nats-2") != stopping })
 }
 
 // checkPodMonitor requests what Prometheus would scrape.
@@ -224,7 +225,7 @@ func TestMigrating(t *testing.T) {
 		debug := r.Block("kubectl debug $POD")
 		remove := r.Block("rm -r")
 		for _, name := range []string{"nats-2", "nats-1", "nats-0"} {
-			harness.PollFor(r.t, patience, "the refusal of the import on "+name, func() bool {
+			poll.Until(r.t, patience, "the refusal of the import on "+name, func() bool {
 				inits := r.pod(name).inits
 				return len(inits) > 0 && inits[0].logged("nats-server has changed its data")
 			})

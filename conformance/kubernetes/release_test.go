@@ -16,6 +16,7 @@ import (
 
 	"peregrine/conformance/harness"
 	"peregrine/conformance/manual"
+	"peregrine/internal/testworld/poll"
 )
 
 // A release is a namespace in which a test follows the page.
@@ -76,7 +77,7 @@ func newRelease(t *testing.T, helm string, sections []string) *release {
 
 func (r *release) eventually(what string, attempt func() error) {
 	r.t.Helper()
-	if err := harness.Retry(patience, time.Second, attempt); err != nil {
+	if err := poll.Retry(patience, time.Second, attempt); err != nil {
 		r.t.Fatalf("%s: %v", what, err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // TestQueueOverBrokenLine has the hub source work queues of a leaf node over a line that drops its
@@ -61,7 +62,7 @@ func survive(t *testing.T, of [2]harness.Seat, random *rand.Rand, outages int, l
 	}
 	// arrived waits until the hub has all messages. An empty queue shows at once that they will never come.
 	arrived := func() {
-		harness.PollFor(t, 2*harness.Patience, fmt.Sprintf("the hub has %d messages", sent), func() bool {
+		poll.Until(t, 2*harness.Patience, fmt.Sprintf("the hub has %d messages", sent), func() bool {
 			time.Sleep(harness.Quiet) // many lines share few processors
 			queued, copied := api(t, edge, "STREAM.INFO.OUT", "").State.Messages, api(t, hub, "STREAM.INFO.IN", "").State.Messages
 			if queued+copied < sent {

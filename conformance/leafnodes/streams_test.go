@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // api sends a request to the JetStream API. The answer is no error.
@@ -180,7 +181,7 @@ func TestLinkToAnotherServerOfTheHub(t *testing.T) {
 		}
 	}
 	line.Move(c.Servers[0].Await(`Listening for leafnode connections on (\S+)$`)[1])
-	harness.PollFor(t, 25*time.Second, "all streams have the message", func() bool { // a lost request is repeated after 40 s
+	poll.Until(t, 25*time.Second, "all streams have the message", func() bool { // a lost request is repeated after 40 s
 		return !slices.ContainsFunc(names, func(name string) bool { return api(t, hub, "STREAM.INFO."+name, "").State.Messages == 0 })
 	})
 }
@@ -206,7 +207,7 @@ func TestSourceBehindImportGoesOn(t *testing.T) {
 	api(t, b, "STREAM.CREATE.ALL", `{"name":"ALL","sources":[{"name":"OUT","external":{"api":"EDGE","deliver":"to"}}]}`)
 	time.Sleep(500 * time.Millisecond) // the length of the outage, in which the first request is lost
 	line.Move(hub.leaf)
-	harness.PollFor(t, 25*time.Second, "the hub has the message", func() bool { // a lost request is repeated after 40 s
+	poll.Until(t, 25*time.Second, "the hub has the message", func() bool { // a lost request is repeated after 40 s
 		return api(t, b, "STREAM.INFO.ALL", "").State.Messages == 1
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // TestStalledReaders publishes to subscribers of one subject that have stopped reading,
@@ -50,7 +51,7 @@ func TestStalledReaders(t *testing.T) {
 		if seat != harness.Peregrine {
 			return
 		}
-		if !harness.Within(linger, 100*time.Millisecond, func() bool { return server.RSS() <= before+64<<20 }) {
+		if !poll.Within(linger, 100*time.Millisecond, func() bool { return server.RSS() <= before+64<<20 }) {
 			t.Fatalf("memory stays %d MiB larger", (server.RSS()-before)>>20)
 		}
 	})

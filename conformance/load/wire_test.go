@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // scaled is n, or much more for a soak run.
@@ -288,7 +289,7 @@ func (b baseline) wantBack(t *testing.T) {
 				v.Connections, b.varz.Connections, v.Subscriptions, b.varz.Subscriptions, fds, b.fds)
 		}
 	}()
-	harness.PollFor(t, linger, "everything returned to the server", func() bool {
+	poll.Until(t, linger, "everything returned to the server", func() bool {
 		v, fds = getVarz(t, b.server), b.server.FDs()
 		return v.Connections == b.varz.Connections && v.Subscriptions == b.varz.Subscriptions && fds <= b.fds
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var (
@@ -151,18 +152,15 @@ func (p *Page) retry(c *piece, want []string) string {
 // repeat calls attempt until it succeeds, and returns its output.
 func (p *Page) repeat(c *piece, attempt func() (string, error)) string {
 	p.t.Helper()
-	deadline := time.Now().Add(harness.Patience)
-	pause := time.NewTicker(200 * time.Millisecond)
-	defer pause.Stop()
-	for {
-		output, err := attempt()
-		if err == nil {
-			return output
-		}
-		if now := <-pause.C; now.After(deadline) {
-			p.t.Fatalf("%s:%d: %s\n%v\n%s", p.path, c.line, p.adapt(c.text), err, output)
-		}
+	var output string
+	err := poll.Retry(harness.Patience, 200*time.Millisecond, func() (err error) {
+		output, err = attempt()
+		return err
+	})
+	if err != nil {
+		p.t.Fatalf("%s:%d: %s\n%v\n%s", p.path, c.line, p.adapt(c.text), err, output)
 	}
+	return output
 }
 
 // Fails runs the next command that contains text and returns its output. The test fails if the command succeeds.

@@ -16,6 +16,7 @@ import (
 
 	"peregrine/conformance/harness"
 	"peregrine/internal/testworld/matrix"
+	"peregrine/internal/testworld/poll"
 )
 
 const (
@@ -79,7 +80,7 @@ func (o *observer) connect(host int, s *harness.Server) jetstream.JetStream {
 
 // await repeats a step of the preparation until it succeeds.
 func (o *observer) await(what string, step func(context.Context) error) {
-	if err := harness.Retry(harness.Patience, probePause, func() error { return step(o.w.t.Context()) }); err != nil {
+	if err := poll.Retry(harness.Patience, probePause, func() error { return step(o.w.t.Context()) }); err != nil {
 		o.w.t.Fatalf("%s: %v", what, err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // browser is one tab of a headless Chromium, driven through the DevTools protocol on two pipes.
@@ -156,7 +157,7 @@ func (b *browser) value(expression string) string {
 // await waits until an expression is true.
 func (b *browser) await(expression string) {
 	b.t.Helper()
-	if !harness.Within(harness.Patience, 100*time.Millisecond, func() bool { return b.value(expression) == "true" }) {
+	if !poll.Within(harness.Patience, 100*time.Millisecond, func() bool { return b.value(expression) == "true" }) {
 		b.t.Fatalf("%s is %s\nconsole: %s\npage:\n%s", expression, b.value(expression), b.console(), b.value("document.body.innerText"))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // tagged starts three servers with the tags t0, t1 and t2.
@@ -173,7 +174,7 @@ func TestFullDiskIsNamed(t *testing.T) {
 	volume.Release()
 	retry(t, publish)
 	const cached = 15 * time.Second // far more than a survey is kept, and less than a refusal is shown without a later publish
-	harness.PollFor(t, cached, "the refusal has ended", func() bool {
+	poll.Until(t, cached, "the refusal has ended", func() bool {
 		return !strings.Contains(string(get(t, "http://"+s.Monitor+"/statusz")), "refuses messages")
 	})
 	awaitMetrics(t, s, map[string]float64{"peregrine_disk_full": 0, "peregrine_healthy": 1})

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // scraped is a parsed page of metrics.
@@ -71,7 +72,7 @@ func (s scraped) sum(name string, labels ...string) (sum float64, n int) {
 func eventually(t *testing.T, wrong func() []string) {
 	t.Helper()
 	var last []string
-	right := harness.Within(harness.Patience, 200*time.Millisecond, func() bool {
+	right := poll.Within(harness.Patience, 200*time.Millisecond, func() bool {
 		last = wrong()
 		return len(last) == 0
 	})

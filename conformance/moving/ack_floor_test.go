@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // An interest stream keeps a message that has reached max_deliver. nats-server stores that fact as an offset from the consumer's ack
@@ -64,7 +65,9 @@ func (s *scenario) failedAtAckFloors(original *nats.Conn) (seqs []uint64, err er
 			continue
 		}
 		var info consumerInfo
-		if !within(settleTime, func() bool { return callAPI(original, "CONSUMER.INFO."+s.stream+"."+name, nil, &info) == nil }) {
+		if !poll.WithBackoff(settleTime, pauseMax, func() bool {
+			return callAPI(original, "CONSUMER.INFO."+s.stream+"."+name, nil, &info) == nil
+		}) {
 			return nil, fmt.Errorf("nats-server has no leader for the consumer %s", name)
 		}
 		if last[info.AckFloor.Stream] {

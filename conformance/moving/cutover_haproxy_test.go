@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var proxiedAccounts = []string{"A", "B", "C"}
@@ -230,7 +231,7 @@ func TestCutoverOfManyStreams(t *testing.T) {
 }
 
 func (m *proxiedMove) awaitSnapshots(count int) {
-	reached := within(10*harness.Patience, func() bool {
+	reached := poll.WithBackoff(10*harness.Patience, pauseMax, func() bool {
 		completed := 0
 		for _, server := range m.old.Servers {
 			completed += server.Log.Count("Completed snapshot")

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // startOlder starts a new cluster of an older nats-server. With 2.10, one member sometimes never joins the others, and the
@@ -35,7 +36,7 @@ func (r *trial) startOlder(c *harness.Cluster, program string) {
 func (r *trial) placeStream(c *harness.Cluster) (err error) {
 	probe := connect(r.t, c.Servers[0], accounts[0])
 	defer probe.Close() // a cutover waits until the source has no clients
-	within(settleTime, func() bool {
+	poll.WithBackoff(settleTime, pauseMax, func() bool {
 		err = callAPI(probe.Conn, "STREAM.CREATE.PROBE", object{"name": "PROBE", "num_replicas": r.size}, nil)
 		return err == nil
 	})

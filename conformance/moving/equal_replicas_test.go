@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // replica is the state of a stream on one member of a cluster.
@@ -74,7 +75,7 @@ func haveSameCounts(replicas []replica) bool {
 //
 // The scenarios of an older nats-server are left out at once, because it diverges often and each difference takes minutes to confirm.
 func (r *trial) findDiverged(members []*harness.Server, agree func([]replica) bool) {
-	within(settleTime, func() bool {
+	poll.WithBackoff(settleTime, pauseMax, func() bool {
 		replicas := replicasOf(r.t, members)
 		r.diverged = slices.DeleteFunc(slices.Clone(r.scenarios), func(s *scenario) bool { return agree(replicas[s.stream]) })
 		return len(r.diverged) == 0
@@ -116,7 +117,7 @@ func (r *trial) importedMessages(report string, s *scenario) string {
 // lead a consumer there. A message that is refused meanwhile comes again only after ack_wait.
 func awaitCatchUp(t *testing.T, members []*harness.Server) {
 	var lagging []replica
-	caughtUp := within(linkTime, func() bool {
+	caughtUp := poll.WithBackoff(linkTime, pauseMax, func() bool {
 		for _, replicas := range replicasOf(t, members) {
 			end := replicas[0].State.LastSeq
 			uneven := slices.ContainsFunc(replicas, func(r replica) bool { return r.State.LastSeq != end })

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/internal/testworld/poll"
 )
 
 // A scenario is the random state of one seed: a stream with consumers, and perhaps a mirror or a stream that sources it.
@@ -134,7 +136,7 @@ func (s *scenario) create(nc *nats.Conn) error {
 		configs = append(configs, config)
 	}
 	for _, config := range configs {
-		if !within(time.Minute, func() bool { return s.try(nc, fmt.Sprint("STREAM.CREATE.", config["name"]), config) }) {
+		if !poll.WithBackoff(time.Minute, pauseMax, func() bool { return s.try(nc, fmt.Sprint("STREAM.CREATE.", config["name"]), config) }) {
 			return fmt.Errorf("cannot create %s", config["name"])
 		}
 	}
@@ -180,7 +182,7 @@ func (s *scenario) publish(nc *nats.Conn) {
 func outcomeOf(nc *nats.Conn, m *nats.Msg) string {
 	answer, err := nc.RequestMsg(m, settleTime)
 	if errors.Is(err, nats.ErrNoResponders) { // the interest of a new leader is still on its way
-		within(settleTime, func() bool {
+		poll.WithBackoff(settleTime, pauseMax, func() bool {
 			answer, err = nc.RequestMsg(m, settleTime)
 			return !errors.Is(err, nats.ErrNoResponders)
 		})
@@ -377,7 +379,7 @@ func (s *scenario) work(nc *nats.Conn, name string) {
 func (s *scenario) dropUnplaced(nc *nats.Conn) error {
 	for name, config := range s.consumers {
 		var info consumerInfo
-		if !within(time.Minute, func() bool { return callAPI(nc, "CONSUMER.INFO."+s.stream+"."+name, nil, &info) == nil }) {
+		if !poll.WithBackoff(time.Minute, pauseMax, func() bool { return callAPI(nc, "CONSUMER.INFO."+s.stream+"."+name, nil, &info) == nil }) {
 			return fmt.Errorf("nats-server has no leader for the consumer %s", name)
 		}
 		if s.minor < 15 && config["deliver_policy"] != nil && info.Delivered.Consumer == 0 && (info.Delivered.Stream == 0 || s.replicas > 1) {
@@ -393,14 +395,5 @@ type consumerInfo struct {
 	Paused bool
 }
 
-// within reports whether a condition has come true in time. Any goroutine may call it.
-func within(limit time.Duration, done func() bool) bool {
-	pause := 5 * time.Millisecond
-	for end := time.Now().Add(limit); !done(); pause = min(2*pause, 500*time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-		time.Sleep(pause)
-	}
-	return true
-}
+// pauseMax is the longest pause between two checks of a condition.
+const pauseMax = 500 * time.Millisecond

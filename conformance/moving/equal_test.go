@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var equalSeeds = flag.Int("seeds", 0, "the number of seeds of TestEqual, from SEED on")
@@ -138,7 +139,7 @@ func (r *trial) goOn(nc *nats.Conn, event string) {
 
 func (s *scenario) awaitFollower(nc *nats.Conn) error {
 	begun := time.Now()
-	if s.follower != "" && !within(linkTime, func() bool {
+	if s.follower != "" && !poll.WithBackoff(linkTime, pauseMax, func() bool {
 		waited := time.Since(begun)
 		var info nats.StreamInfo
 		if callAPI(nc, "STREAM.INFO."+s.follower, nil, &info) != nil {
@@ -280,7 +281,7 @@ func (r *trial) dropChangedByRestart(original, imported *party) {
 		}
 		var theirs string
 		var err error
-		within(2*settleTime, func() bool { // nats-server may elect its meta leader after the stream leaders
+		poll.WithBackoff(2*settleTime, pauseMax, func() bool { // nats-server may elect its meta leader after the stream leaders
 			theirs, err = s.contentOf(original.Conn, s.stream)
 			return err == nil
 		})
@@ -357,7 +358,7 @@ func (s *scenario) awaitLeaders(nc *nats.Conn, stopped string) error {
 	}
 	for _, subject := range subjects {
 		var err error
-		if !within(2*settleTime, func() bool {
+		if !poll.WithBackoff(2*settleTime, pauseMax, func() bool {
 			var info struct{ Cluster *nats.ClusterInfo }
 			err = callAPI(nc, subject, nil, &info)
 			return err == nil && (s.replicas == 1 || (info.Cluster != nil && info.Cluster.Leader != "" && info.Cluster.Leader != stopped))
@@ -462,7 +463,7 @@ func keepBusy(t *testing.T, server *harness.Server, subject string) (url string,
 	ctx, stop := context.WithCancel(t.Context())
 	return tap(t, server, func(data []byte) {
 		if bytes.Contains(data, []byte("$JS.API.STREAM.LIST")) {
-			within(harness.Patience, func() bool {
+			poll.WithBackoff(harness.Patience, pauseMax, func() bool {
 				if ctx.Err() != nil {
 					return true
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"peregrine/codec"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream/api"
 )
 
@@ -304,7 +305,7 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 		err = callAPI(nc, "CONSUMER.INFO."+path, nil, &info)
 		return err == nil && (info.Cluster == nil || info.Cluster.Leader != "")
 	}
-	if !within(settleTime, look) {
+	if !poll.WithBackoff(settleTime, pauseMax, look) {
 		return nil, errors.Join(errors.New("it has no leader"), err)
 	}
 	if info.Paused {
@@ -313,7 +314,7 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 			return nil, err
 		}
 		// A cluster of nats-server answers before it resumes the consumer. 2.12 then pushes nothing to an earlier subscription.
-		if !within(settleTime, func() bool { return look() && !info.Paused }) {
+		if !poll.WithBackoff(settleTime, pauseMax, func() bool { return look() && !info.Paused }) {
 			return nil, errors.Join(errors.New("it stays paused"), err)
 		}
 	}
@@ -363,7 +364,7 @@ func (s *scenario) drain(nc *nats.Conn, name string) (got []string, err error) {
 	// Counting rounds instead of time makes that wait longer on a busy machine.
 	const roundsMax = 15
 	rounds := 0
-	within(linkTime, func() bool {
+	poll.WithBackoff(linkTime, pauseMax, func() bool {
 		rounds++
 		idle := look() && info.NumPending == 0 && info.NumAckPending == 0
 		if info.Cluster != nil && len(info.Cluster.Replicas) > 0 && len(got) == 0 && rounds <= roundsMax/2 {
@@ -441,7 +442,7 @@ func (s *scenario) sameStreams(when string, parties []*party) (err error) {
 		}
 		return nil
 	}
-	within(linkTime, func() bool {
+	poll.WithBackoff(linkTime, pauseMax, func() bool {
 		if err = check(s.stream); err == nil && s.follower != "" {
 			err = check(s.follower)
 		}

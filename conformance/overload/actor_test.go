@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var filler = bytes.Repeat([]byte("x"), 1_000_000)
@@ -239,7 +240,7 @@ func subscribersOfAllProtocols(t *testing.T) {
 		for range s.Size {
 			c := subscribe()
 			var got bytes.Buffer
-			if within(harness.Patience, func() bool {
+			if poll.Within(harness.Patience, pollPause, func() bool {
 				harness.Must(t, s.admins["a"].Publish("g.marker", []byte("marker")))
 				c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 				got.ReadFrom(c)

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // limits apply to each server. 0 is no limit.
@@ -122,7 +123,7 @@ func (c *cluster) inParallel(n int, request func(ctx context.Context, i int) err
 		workers.Go(func() {
 			for i := int(next.Add(1)); i <= n && failure.Load() == nil; i = int(next.Add(1)) {
 				var err error
-				if !within(harness.Patience, func() bool { err = request(c.t.Context(), i-1); return err == nil }) {
+				if !poll.Within(harness.Patience, pollPause, func() bool { err = request(c.t.Context(), i-1); return err == nil }) {
 					failure.Store(&err)
 				}
 			}
@@ -216,6 +217,6 @@ func (c *cluster) crash(i int) (seconds float64) {
 	begun := time.Now()
 	c.Kill(i)
 	c.Start(i)
-	within(5*time.Minute, func() bool { return c.dead() > 0 || c.healthy() })
+	poll.Within(5*time.Minute, pollPause, func() bool { return c.dead() > 0 || c.healthy() })
 	return time.Since(begun).Seconds()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // giveUp is the time after which a publish leaves its window without an answer, as after a client's timeout. So a slow cluster gets
@@ -161,7 +162,7 @@ func (f *flood) finish() {
 	answers := func() int64 { return f.acked.Load() + f.refused.Load() }
 	for seen := int64(-1); seen != answers() && f.c.dead() == 0; {
 		seen = answers()
-		within(time.Minute, func() bool { return answers() > seen || seen >= f.sent.Load() })
+		poll.Within(time.Minute, pollPause, func() bool { return answers() > seen || seen >= f.sent.Load() })
 	}
 	f.c.requireAlive()
 	t.Logf("sent %d, acknowledged %d, refused %d", f.sent.Load(), f.acked.Load(), f.refused.Load())

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // Large messages in many places at once fill all queues together: in a flood, at the start after a crash, and as dead letters.
@@ -57,7 +58,7 @@ func largeMessagesInManyPlaces(t *testing.T) {
 		harness.Must(t, m.Term())
 	}
 	letters := 0
-	within(harness.Patience, func() bool {
+	poll.Within(harness.Patience, pollPause, func() bool {
 		if info, err := target.Info(ctx); err == nil {
 			letters = int(info.State.Msgs)
 		}

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
-
-	"peregrine/conformance/harness"
 )
 
 var (
@@ -105,7 +103,5 @@ func judge(t *testing.T, figure, got, floor string, met bool) {
 	table = append(table, strings.Join([]string{strings.TrimPrefix(t.Name(), "TestRows/"), figure, got, floor, verdict}, "\t"))
 }
 
-// within repeats a check until it passes, and reports whether it did so in time. Its pause spares servers with little CPU.
-func within(limit time.Duration, check func() bool) bool {
-	return harness.Within(limit, 250*time.Millisecond, check)
-}
+// pollPause is the time between two checks of a condition.
+const pollPause = 250 * time.Millisecond

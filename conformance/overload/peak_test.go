@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // tracingCollections precedes a command whose log shall have a line for each garbage collection.
@@ -37,7 +38,7 @@ func reachableMiB(figures map[string]float64) float64 {
 
 // watchPeak waits, and returns the figures with the largest reachable heap, including an earlier peak. It calls risen for each new one.
 func (c *cluster) watchPeak(d time.Duration, peak map[string]float64, risen func(server int)) map[string]float64 {
-	within(d, func() bool {
+	poll.Within(d, pollPause, func() bool {
 		for i, server := range c.Servers {
 			now := memoryOf(server)
 			now["floating"] = floatingMiB(server, now["live_heap"])

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // The publisher stays at most one round ahead of the healthy subscriber.
@@ -74,11 +75,11 @@ func getWithoutReading(t *testing.T, servers int) {
 		}
 	})
 	send(a, 0, string(requests))
-	served := within(harness.Patience, func() bool {
+	served := poll.Within(harness.Patience, pollPause, func() bool {
 		_, err := s.admins[a.user].Request(get, []byte(`{"seq":2,"batch":1}`), 5*time.Second)
 		return err == nil || s.dead() > 0
 	})
-	within(3*time.Second, func() bool { return s.dead() > 0 })
+	poll.Within(3*time.Second, pollPause, func() bool { return s.dead() > 0 })
 	s.requireAlive()
 	judge(t, "a later get has a response", fmt.Sprint(served), "true", served)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 func (s *site) jetStream() jetstream.JetStream {
@@ -108,7 +109,7 @@ func startsWithMuchToRead(t *testing.T) {
 			harness.Must(t, err)
 			fill(t, js, origin)
 			atMost(t, "seconds from a crash to health", s.crash(0), 60)
-			within(3*time.Second, func() bool { return s.dead() > 0 })
+			poll.Within(3*time.Second, pollPause, func() bool { return s.dead() > 0 })
 			s.requireAlive()
 		})
 	}
@@ -118,7 +119,7 @@ func startsWithMuchToRead(t *testing.T) {
 		for i := range 200 {
 			mirror, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: streamName(i), Mirror: &jetstream.StreamSource{Name: "S"}})
 			harness.Must(t, err)
-			if !within(harness.Patience, func() bool {
+			if !poll.Within(harness.Patience, pollPause, func() bool {
 				info, err := mirror.Info(t.Context())
 				return err == nil && info.State.Msgs == 1
 			}) {

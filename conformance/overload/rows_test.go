@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // Each stream has a message and a consumer. The elections that the crash needs are those of the streams that n1 has led.
@@ -47,7 +48,7 @@ func crashWithManyStreams(t *testing.T) {
 	elections := c.countElections()
 	atMost(t, "seconds from the crash to health", c.crash(1), 60)
 	c.requireAlive()
-	if !within(10*time.Second, func() bool { return elections.Load() >= int64(needed) }) {
+	if !poll.Within(10*time.Second, pollPause, func() bool { return elections.Load() >= int64(needed) }) {
 		t.Errorf("only %d of the %d needed elections are announced", elections.Load(), needed)
 	}
 	atMost(t, fmt.Sprintf("elections, of which %d are needed", needed), elections.Load(), int64(needed)*13/10)
@@ -101,7 +102,7 @@ func stepDownsUnderAFlood(t *testing.T) {
 				if err == nil && !strings.Contains(string(answer.Data), `"success":true`) {
 					err = errors.New(string(answer.Data))
 				}
-				if err == nil && within(150*time.Second, func() bool { return elections.Load() > before }) {
+				if err == nil && poll.Within(150*time.Second, pollPause, func() bool { return elections.Load() > before }) {
 					completed++
 				}
 				t.Logf("%.0f messages a second, then a step-down of %.1f s, error: %v", rate, time.Since(begun).Seconds(), err)
@@ -118,7 +119,7 @@ func everNewSubjects(t *testing.T) {
 	c := startCluster(t, limits{cores: 0.3, mib: 128})
 	c.createStreams(1)
 	f := c.startFlood(load{streams: 1, publishers: 3, window: 2000, size: 50})
-	within(10*time.Minute, func() bool { return f.refused.Load() > 100_000 || c.dead() > 0 })
+	poll.Within(10*time.Minute, pollPause, func() bool { return f.refused.Load() > 100_000 || c.dead() > 0 })
 	f.finish()
 	atLeast(t, "accepted subjects", f.acked.Load(), 760_000)
 	if text := f.refusal.Load(); text == nil || !strings.Contains(*text, "subjects") {
@@ -139,7 +140,7 @@ func bucketOfAMillionKeys(t *testing.T) {
 		_, err := c.js.PublishAsync(fmt.Sprintf("$KV.B.%d.%d", i%1000, i/1000), value, jetstream.WithStallWait(harness.Patience))
 		harness.Must(t, err)
 	}
-	within(harness.Patience, func() bool { return c.js.PublishAsyncPending() == 0 })
+	poll.Within(harness.Patience, pollPause, func() bool { return c.js.PublishAsyncPending() == 0 })
 	status, err := bucket.Status(t.Context())
 	harness.Must(t, err)
 	atLeast(t, "keys", int(status.Values()), keys)
@@ -150,7 +151,7 @@ func bucketOfAMillionKeys(t *testing.T) {
 		return mib
 	}
 	var resident int64
-	within(harness.Patience, func() bool { resident = largest((*harness.Server).RSS); return resident <= aim })
+	poll.Within(harness.Patience, pollPause, func() bool { resident = largest((*harness.Server).RSS); return resident <= aim })
 	t.Logf("the peak was %d MiB", largest((*harness.Server).PeakRSS))
 	atMost(t, "resident MiB of the largest server", resident, floor)
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var (
@@ -203,7 +204,7 @@ func runSeed(t *testing.T, seed uint64) {
 		})
 	}
 	// On a slow host, a flood would leave no CPU for opening connections.
-	within(*seedTime/2, func() bool { return int(prepared.Load()) == len(names) })
+	poll.Within(*seedTime/2, pollPause, func() bool { return int(prepared.Load()) == len(names) })
 	close(floods)
 	profile := func(server int) { saveProfile(t, s.profilers[server], fmt.Sprint(seed)) }
 	peak := s.watchPeak(*seedTime*3/4, nil, profile)
@@ -222,7 +223,7 @@ func runSeed(t *testing.T, seed uint64) {
 	workers.Wait()
 	t.Logf("MiB at the peak: %v", peak)
 	ended := time.Now()
-	if !within(harness.Patience, func() bool { return s.dead() > 0 || s.healthy() }) {
+	if !poll.Within(harness.Patience, pollPause, func() bool { return s.dead() > 0 || s.healthy() }) {
 		t.Error("the servers do not become healthy")
 		for i, server := range s.Servers {
 			t.Logf("%s\n%s", fetch(server.Monitor, "/healthz"), fetch(s.profilers[i], "/debug/pprof/goroutine?debug=1"))

@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 // soakRounds is the number of times that the soak has churn, a restart of n1 or n2, and a rest in which n0 is measured.
@@ -78,7 +79,7 @@ func idleReplicatedStreams(t *testing.T) {
 		heap = append(heap, liveHeap(t, s))
 		resident = append(resident, float64(s.RSS()>>20))
 	}
-	within(time.Minute, func() bool { return c.dead() > 0 })
+	poll.Within(time.Minute, pollPause, func() bool { return c.dead() > 0 })
 	c.requireAlive()
 	for i, s := range c.Servers {
 		atMost(t, fmt.Sprintf("growth of the resident memory of n%d, MiB", i), float64(s.RSS()>>20)-resident[i], 20)
@@ -207,7 +208,7 @@ func (c *cluster) prepareChurn() []*job {
 // useStreamOnce creates a stream, passes a message through a consumer, and deletes the stream.
 func (c *cluster) useStreamOnce(i int) error {
 	ctx, name := c.t.Context(), fmt.Sprint("T", i)
-	defer within(harness.Patience, func() bool {
+	defer poll.Within(harness.Patience, pollPause, func() bool {
 		err := c.js.DeleteStream(ctx, name)
 		return err == nil || errors.Is(err, jetstream.ErrStreamNotFound)
 	})

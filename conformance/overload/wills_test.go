@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"peregrine/internal/testworld/poll"
 )
 
 // The MQTT broker repeats its unanswered writes, while their earlier copies still wait for the stream.
@@ -25,7 +27,7 @@ func largeWillsOnASlowDisk(t *testing.T) {
 			[]byte{0}, mqttText("will"), will, mqttText(a.user), mqttText("p")))
 	})
 	most := 0.0
-	within(40*time.Second, func() bool {
+	poll.Within(40*time.Second, pollPause, func() bool {
 		for _, server := range s.Servers {
 			most = max(most, memoryOf(server)["publishes"])
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
+	"peregrine/internal/testworld/poll"
 )
 
 var reference = flag.Bool("reference", false, "test nats-servers instead of Peregrine")
@@ -133,7 +134,7 @@ func (c *client) equal(want string, got ...any) { c.Helper(); c.must(c.differs(w
 // await calls f until it succeeds.
 func (c *client) await(what string, f func() error) {
 	c.Helper()
-	if err := harness.Retry(*patience, 50*time.Millisecond, f); err != nil {
+	if err := poll.Retry(*patience, 50*time.Millisecond, f); err != nil {
 		c.Fatalf("%s: in vain: %s: %v", c.name, what, err)
 	}
 }
@@ -165,7 +166,7 @@ func (c *client) once(m *nats.Msg, limit time.Duration) (a answer, err error) {
 
 // request repeats a request until it gets a final answer. Any goroutine may call it.
 func (c *client) request(m *nats.Msg) (a answer, err error) {
-	harness.Within(*patience, 50*time.Millisecond, func() bool {
+	poll.Within(*patience, 50*time.Millisecond, func() bool {
 		a, err = c.once(m, attempt)
 		return err == nil
 	})

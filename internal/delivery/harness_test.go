@@ -244,13 +244,3 @@ func recv[T any](t *testing.T, ch <-chan T) T {
 		panic("unreachable")
 	}
 }
-
-// eventually waits until ok holds, looking again after each call of step.
-func eventually(t testing.TB, what string, step func(), ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(timeout); !ok(); step() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not so after %v", what, timeout)
-		}
-	}
-}

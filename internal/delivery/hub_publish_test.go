@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"peregrine/internal/testworld/poll"
 )
 
 func TestInternalPublishReachesClientsInOrder(t *testing.T) {
@@ -49,7 +51,7 @@ func TestInternalPublishReachesClientsInOrder(t *testing.T) {
 	if recv(t, reached) {
 		t.Error("nobody listens, but it reached somebody")
 	}
-	eventually(t, "counters of pending messages back to zero", func() { c.sync() }, func() bool {
+	poll.Stepping(t, timeout, "counters of pending messages back to zero", func() { c.sync() }, func() bool {
 		return s.hub.msgs.Load() == 0 && s.hub.bytes.Load() == 0
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 func newDefinition(name string) *account.Definition { return account.NewDefinition(name) }
@@ -104,7 +105,7 @@ func TestHoldStopsOnePublisher(t *testing.T) {
 	p.send(out.String() + "PING\r\n")
 	for held := 0; ; {
 		var full *Origin
-		eventually(t, "the publisher is held, or all is stored", h.connect("A").sync, func() bool {
+		poll.Stepping(t, timeout, "the publisher is held, or all is stored", h.connect("A").sync, func() bool {
 			var stored []string
 			stored, _, full = s.state()
 			return full != nil || len(stored) == n
@@ -147,7 +148,7 @@ func TestHeldConnectionCloses(t *testing.T) {
 	p, other := h.connect("A"), h.connect("A")
 	p.send("PUB orders 0\r\n\r\n")
 	var full *Origin
-	eventually(t, "the publisher is held", other.sync, func() bool { _, _, full = s.state(); return full != nil })
+	poll.Stepping(t, timeout, "the publisher is held", other.sync, func() bool { _, _, full = s.state(); return full != nil })
 	loop := full.Dispatcher.Loop
 	done := make(chan bool)
 	loop.Post(func() { full.Conn.Abort(nil) })
@@ -177,7 +178,7 @@ func TestInterested(t *testing.T) {
 		t.Error("the asker waits, but nobody is interested")
 	}
 	asker.send("UNSUB 1\r\n")
-	eventually(t, "nobody waits for the answer", asker.sync, func() bool { return !Interested(a, reply) })
+	poll.Stepping(t, timeout, "nobody waits for the answer", asker.sync, func() bool { return !Interested(a, reply) })
 }
 
 // A chain of imports has a receiver only while its last account has one.

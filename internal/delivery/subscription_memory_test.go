@@ -3,6 +3,8 @@ package delivery
 import (
 	"fmt"
 	"testing"
+
+	"peregrine/internal/testworld/poll"
 )
 
 func TestSubscriptionsShareABudget(t *testing.T) {
@@ -28,5 +30,5 @@ func TestSubscriptionsShareABudget(t *testing.T) {
 	if err := p.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the memory of a closed client is free", func() {}, func() bool { return h.hub.subscribed.Load() == 0 })
+	poll.Stepping(t, timeout, "the memory of a closed client is free", func() {}, func() bool { return h.hub.subscribed.Load() == 0 })
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/loop"
 )
 
@@ -292,19 +293,6 @@ func (k *client) receiveAll(n int) {
 	}
 }
 
-// wait gives others the processor until ok is true, and up after a time that
-// only a fault can need.
-func wait(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("waiting for %s", what)
-		}
-	}
-}
-
 func payloadSize(seq int) int {
 	switch {
 	case seq%500 == 499:
@@ -389,7 +377,7 @@ func testBurstBeyondMailbox(t *testing.T) {
 	// Without readers the sockets on the held loop fill; from then on each
 	// turn leaves a node in its mailbox.
 	last := int64(-1)
-	wait(t, "the publishers to be paused", func() bool {
+	poll.Until(t, 2*time.Minute, "the publishers to be paused", func() bool {
 		now := acks[0].Load() + acks[1].Load()
 		still := now == last && now > bound/2
 		last = now
@@ -461,7 +449,7 @@ func testSlowReaderComesBack(t *testing.T) {
 			p.send(hubFrame(kindPub, 1, uint32(seq), size))
 		}
 	})
-	wait(t, "a stall", func() bool {
+	poll.Until(t, 2*time.Minute, "a stall", func() bool {
 		n := int64(0)
 		for _, st := range h.g.Stats() {
 			n += st.Stalls

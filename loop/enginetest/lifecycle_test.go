@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/loop"
 )
 
@@ -67,7 +68,7 @@ func testChurn(t *testing.T) {
 	wg.Wait()
 	_ = p.Close()
 	<-p.peer.closed
-	wait(t, "descriptors", func() bool { return descriptors(t) <= before })
+	poll.Until(t, 2*time.Minute, "descriptors", func() bool { return descriptors(t) <= before })
 }
 
 // TestByteByByteReal: a client that sends one byte at a time.
@@ -142,7 +143,7 @@ func testStopUnderLoad(t *testing.T) {
 				}
 			})
 		}
-		wait(t, "traffic", func() bool { return sent.Load() > 500 })
+		poll.Until(t, 2*time.Minute, "traffic", func() bool { return sent.Load() > 500 })
 		var stops sync.WaitGroup
 		for range 3 {
 			stops.Go(h.g.Stop)

@@ -28,6 +28,7 @@ import (
 	"peregrine/codec"
 	"peregrine/internal/delivery"
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/testworld/poll"
 	"peregrine/loop"
 	"peregrine/loop/gnet"
 )
@@ -188,15 +189,10 @@ func (n *node) Receive(from peers.ServerID, lane peers.Lane, frame []byte) (err 
 // await waits until done, which runs under the node's lock, is true.
 func (n *node) await(what string, done func() bool) {
 	n.t.Helper()
-	for deadline, ok := time.Now().Add(patience), false; ; time.Sleep(time.Millisecond) {
+	poll.Until(n.t, patience, n.self.Name+": "+what, func() (ok bool) {
 		n.with(func() { ok = done() })
-		if ok {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.t.Fatalf("%s waits in vain: %s", n.self.Name, what)
-		}
-	}
+		return ok
+	})
 }
 
 func (n *node) awaitLog(text string) {

@@ -17,6 +17,7 @@ import (
 	"peregrine/cluster/internal/route"
 	"peregrine/codec"
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/testworld/poll"
 )
 
 func numbered(i, size int) []byte {
@@ -82,10 +83,8 @@ func TestServersThatDialEachOther(t *testing.T) {
 	meet(a, b, c)
 	plain := start(t, setup{noLanes: true, change: to("", a)})
 	want := peers.ServerCount{Configured: 3, Routed: 4, WithoutJetStream: 1, Unlisted: 1}
-	for deadline := time.Now().Add(patience); b.network.CountServers() != want; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("count %+v, want %+v", b.network.CountServers(), want)
-		}
+	if !poll.Within(patience, time.Millisecond, func() bool { return b.network.CountServers() == want }) {
+		t.Fatalf("count %+v, want %+v", b.network.CountServers(), want)
 	}
 	plain.stop()
 	for range 10 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/account"
+	"peregrine/internal/testworld/poll"
 )
 
 // order returns the names of checks in the order in which they get their turn. A
@@ -107,10 +108,8 @@ func TestFailingAddressesRunFew(t *testing.T) {
 		defer q.mu.Unlock()
 		return q.workers
 	}
-	for deadline := time.Now().Add(2 * time.Minute); workers() != checksOfFailing; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("workers without a check do not end")
-		}
+	if !poll.Within(2*time.Minute, time.Millisecond, func() bool { return workers() == checksOfFailing }) {
+		t.Fatal("workers without a check do not end")
 	}
 	for range 2 * checksOfFailing {
 		add(good)

@@ -20,6 +20,7 @@ import (
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/seams/survey"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream/store"
 )
 
@@ -215,10 +216,10 @@ func TestFailingStores(t *testing.T) {
 		s.fill("S", 5, 5, 100)
 		s.awaitLog(c.text)
 		must(0, stream.DeleteMsg(s.ctx, uint64(5*i+1)))
-		poll(t, "a growing age", func() bool { b := s.survey(); return b.Age > 4*testEvery && strings.Contains(b.Error, c.text) })
+		poll.Until(t, patience, "a growing age", func() bool { b := s.survey(); return b.Age > 4*testEvery && strings.Contains(b.Error, c.text) })
 		b.SetFault(nil)
 		s.awaitPoint("S", time.Time{})
-		poll(t, "the end of the failure", func() bool { return s.survey().Error == "" })
+		poll.Until(t, patience, "the end of the failure", func() bool { return s.survey().Error == "" })
 	}
 	s.verify("S")
 
@@ -232,7 +233,7 @@ func TestFailingStores(t *testing.T) {
 		return ctx.Err()
 	})
 	s.fill("S", 1, 1, 100)
-	poll(t, "a request that hangs", hangs.Load)
+	poll.Until(t, patience, "a request that hangs", hangs.Load)
 	s.fill("S", 100, 1, 100) // neither publishers nor a stop wait for it
 	s.server.Shutdown()
 	b.SetFault(nil)
@@ -364,7 +365,7 @@ func TestPruningAndANewKey(t *testing.T) {
 	must(0, s.DeleteStream(s.ctx, "GONE"))
 	s.reload(func(b *objects.Backup) { b.Key, b.PreviousKeys = "the second key of the test", []string{b.Key} })
 	s.settle()
-	poll(t, "pruning", func() bool {
+	poll.Until(t, patience, "pruning", func() bool {
 		all := b.Contents()
 		size := len(slices.Concat(slices.Collect(maps.Values(all))...))
 		return size < 130_000 && !strings.Contains(fmt.Sprint(slices.Collect(maps.Keys(all))), "index")
@@ -395,7 +396,7 @@ func TestSavedBackupOfVersion1(t *testing.T) {
 		s.settle()
 		s.work(orders, 3)
 		s.settle()
-		poll(t, "pruning", func() bool { return len(must(repository.List(s.ctx, "points"))) == 0 })
+		poll.Until(t, patience, "pruning", func() bool { return len(must(repository.List(s.ctx, "points"))) == 0 })
 		s.reload(func(b *objects.Backup) { b.Keep = time.Hour })
 		must(0, orders.DeleteMsg(s.ctx, 6))
 		must(0, s.DeleteStream(s.ctx, "GONE"))

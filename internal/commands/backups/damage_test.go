@@ -22,6 +22,7 @@ import (
 	"peregrine/internal/protocols/objectstore"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/bucket"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream"
 )
 
@@ -117,7 +118,7 @@ func TestReadBackFindsAFlippedBit(t *testing.T) {
 	s.create(natsjs.StreamConfig{Name: "S"})
 	s.fill("S", 1, 1, 100)
 	s.settle()
-	poll(t, "pruning", func() bool { return len(must(b.List(s.ctx, "points"))) == 0 })
+	poll.Until(t, patience, "pruning", func() bool { return len(must(b.List(s.ctx, "points"))) == 0 })
 	for name, data := range b.Contents() {
 		if strings.HasPrefix(name, "packs") {
 			data = bytes.Clone(data)
@@ -126,7 +127,7 @@ func TestReadBackFindsAFlippedBit(t *testing.T) {
 		}
 	}
 	passes := map[string]bool{}
-	poll(t, "passes for longer than keep", func() bool {
+	poll.Until(t, patience, "passes for longer than keep", func() bool {
 		for name := range b.Contents() {
 			if strings.HasPrefix(name, "meta/verified") {
 				passes[name] = true
@@ -139,7 +140,7 @@ func TestReadBackFindsAFlippedBit(t *testing.T) {
 	}
 	s.reload(func(b *objects.Backup) { b.NoReadBack = false })
 	s.awaitLog("wrong checksum")
-	poll(t, "a sound backup", func() bool { return len(must(s.reader().Check(s.ctx)).Damage) == 0 })
+	poll.Until(t, patience, "a sound backup", func() bool { return len(must(s.reader().Check(s.ctx)).Damage) == 0 })
 	s.verify("S")
 }
 

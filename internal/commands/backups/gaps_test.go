@@ -12,6 +12,7 @@ import (
 
 	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/testworld/bucket"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream"
 )
 
@@ -91,7 +92,7 @@ func TestMirrorAheadOfItsOriginNeedsConsentInAllParts(t *testing.T) {
 	s.settle()
 	behind := s.awaitPoint("ORIGIN", time.Time{})
 	s.fill("ORIGIN", 1, 1, 1000)
-	poll(t, "the mirror", func() bool { return must(mirror.Info(s.ctx)).State.Msgs == 1 })
+	poll.Until(t, patience, "the mirror", func() bool { return must(mirror.Info(s.ctx)).State.Msgs == 1 })
 	s.settle()
 	s.server.Shutdown()
 
@@ -134,7 +135,7 @@ func TestRefusedServerStaysOutAfterTheLossOfMeta(t *testing.T) {
 	stranger.server.Shutdown()
 	removeMatching(b, "meta/")
 	stranger = start(t, stranger.dir, settings)
-	poll(t, "a refusal", func() bool {
+	poll.Until(t, patience, "a refusal", func() bool {
 		if l := must(s.reader().List(s.ctx)); l.Owner != "" {
 			t.Fatalf("the stranger has the repository: %+v", l)
 		}

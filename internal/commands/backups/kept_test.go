@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream"
 )
 
@@ -27,7 +28,7 @@ func (s *site) bothWays(names ...string) []*site {
 func (s *site) awaitLast(name string, subject string) natsjs.StreamState {
 	s.Helper()
 	stream := must(s.Stream(s.ctx, name))
-	poll(s.T, subject+" in "+name, func() bool {
+	poll.Until(s.T, patience, subject+" in "+name, func() bool {
 		_, err := stream.GetLastMsgForSubject(s.ctx, subject)
 		return err == nil
 	})
@@ -60,7 +61,7 @@ func TestSourcesGoOnWhereTheyWere(t *testing.T) {
 	wider := natsjs.StreamConfig{Name: "WIDER", MaxMsgs: 2, Discard: natsjs.DiscardNew,
 		Sources: []*natsjs.StreamSource{{Name: "O", FilterSubject: "O.a"}}}
 	narrow := s.create(wider)
-	poll(t, "the copies", func() bool {
+	poll.Until(t, patience, "the copies", func() bool {
 		return must(purged.Info(s.ctx)).State.Msgs == 3 && must(narrow.Info(s.ctx)).State.Msgs == 2
 	})
 	must(0, purged.Purge(s.ctx))

@@ -16,6 +16,7 @@ import (
 
 	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream"
 )
 
@@ -135,7 +136,7 @@ func TestTimeBeforeKeep(t *testing.T) {
 	at := time.Now()
 	s.fill("BUSY", 1, 1, 10)
 	s.settle()
-	poll(t, "pruning", func() bool { return len(must(settings.Store.List(s.ctx, "points"))) == 0 })
+	poll.Until(t, patience, "pruning", func() bool { return len(must(settings.Store.List(s.ctx, "points"))) == 0 })
 	if _, err := s.reader().Into(s.ctx, Selection{At: at}, t.TempDir(), new(jetstream.Options)); !strings.Contains(fmt.Sprint(err),
 		"before keep") {
 		t.Errorf("a restore without the busy stream: %v", err)
@@ -193,7 +194,7 @@ func TestAgeOutlastsARestart(t *testing.T) {
 	}
 	b.SetFault(nil)
 	s.verify("S")
-	poll(t, "the end of the note", func() bool {
+	poll.Until(t, patience, "the end of the note", func() bool {
 		_, err := os.Stat(filepath.Join(s.dir, "jetstream", "backup.behind"))
 		return err != nil
 	})

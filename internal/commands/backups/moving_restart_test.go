@@ -12,6 +12,7 @@ import (
 
 	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/testworld/poll"
 )
 
 func (s *site) suspendBackup() {
@@ -101,7 +102,7 @@ func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
 
 	restarted := time.Now().UnixNano()
 	s = s.restartWithFrequentRounds()
-	poll(t, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
+	poll.Until(t, patience, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
 	all := must(s.reader().Repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{}))
 	for _, p := range all.Streams[backuprepo.Key{Account: "$G", Name: "DLQ"}] {
 		choices := s.choicesAt(max(p.Time, restarted))
@@ -152,7 +153,7 @@ func TestRestoreNeedsConsentWhileADestinationIsUnavailable(t *testing.T) {
 	s.more = []string{strings.Replace(twoAccounts, "B { jetstream: enabled,", "B {", 1)}
 	s.reload(func(*objects.Backup) {})
 	s.reload(func(b *objects.Backup) { b.Every = testEvery })
-	poll(t, "a usable point of JOBS", func() bool { return s.choicesAt(math.MaxInt64)["JOBS"].Last == 1 })
+	poll.Until(t, patience, "a usable point of JOBS", func() bool { return s.choicesAt(math.MaxInt64)["JOBS"].Last == 1 })
 
 	s.demandConsent(Selection{}, "from 'A > JOBS' to 'B > COPY' may be in neither")
 	before := s.choicesAt(math.MaxInt64)["JOBS"]
@@ -164,7 +165,7 @@ func TestRestoreNeedsConsentWhileADestinationIsUnavailable(t *testing.T) {
 
 	s.more = []string{twoAccounts}
 	s.reload(func(*objects.Backup) {})
-	poll(t, "a restore with the job and without a warning", func() bool {
+	poll.Until(t, patience, "a restore with the job and without a warning", func() bool {
 		choices := s.choicesAt(math.MaxInt64)
 		return choices["COPY"].Msgs == 1 && choices["JOBS"].Last == 1 && choices["JOBS"].Risk == ""
 	})

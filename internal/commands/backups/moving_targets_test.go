@@ -9,6 +9,7 @@ import (
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/seams/objects"
+	"peregrine/internal/testworld/poll"
 )
 
 var lettersConfig = natsjs.StreamConfig{Name: "DLQ", Subjects: []string{"$DLQ.>", "DLQ.>"}, Duplicates: time.Hour}
@@ -67,7 +68,7 @@ func TestLetterRedrivenBeforeAKeyRotationIsNeverLost(t *testing.T) {
 		t.Error("a restore has neither the letter nor its redrive")
 	}
 	s.reload(func(b *objects.Backup) { b.Rate = 0 })
-	poll(t, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
+	poll.Until(t, patience, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
 }
 
 func TestLettersInARecreatedAndRecoveringStreamAreNeverLost(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/bucket"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream/store"
 )
 
@@ -78,7 +79,7 @@ func (s *site) inOneInterval(change func()) {
 
 func (s *site) awaitMessages(stream natsjs.Stream, n uint64) {
 	s.Helper()
-	poll(s.T, fmt.Sprint(n, " messages"), func() bool { return must(stream.Info(s.ctx)).State.Msgs == n })
+	poll.Until(s.T, patience, fmt.Sprint(n, " messages"), func() bool { return must(stream.Info(s.ctx)).State.Msgs == n })
 }
 
 func (s *site) redrive(stream string) {

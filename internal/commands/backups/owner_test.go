@@ -13,6 +13,7 @@ import (
 	natsjs "github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/internal/formats/backuprepo"
+	"peregrine/internal/testworld/poll"
 )
 
 func TestNewOwnerKeepsTheStreamsThatItLacks(t *testing.T) {
@@ -36,7 +37,7 @@ func takeOverWith(t *testing.T, name string) {
 	next := start(t, t.TempDir(), &hasty)
 	begun := time.Now()
 	next.create(natsjs.StreamConfig{Name: name})
-	poll(t, "pruning", func() bool { return must(s.reader().List(s.ctx)).Streams[0].First.After(begun) })
+	poll.Until(t, patience, "pruning", func() bool { return must(s.reader().List(s.ctx)).Streams[0].First.After(begun) })
 	if kept := time.Since(begun); kept < settings.Keep {
 		t.Errorf("the stream is gone after %v", kept)
 	}

@@ -19,6 +19,7 @@ import (
 	"peregrine/internal/formats/backuprepo"
 	"peregrine/internal/seams/objects"
 	"peregrine/internal/testworld/bucket"
+	"peregrine/internal/testworld/poll"
 	"peregrine/jetstream"
 	"peregrine/server"
 )
@@ -33,15 +34,6 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
-}
-
-func poll(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
 }
 
 // lines is the log of a server.
@@ -130,7 +122,7 @@ func (s *site) reader() *Reader { return must(NewReader(s.settings)) }
 
 func (s *site) awaitLog(text string) {
 	s.Helper()
-	poll(s.T, text, func() bool { return strings.Contains(s.log.String(), text) })
+	poll.Until(s.T, patience, text, func() bool { return strings.Contains(s.log.String(), text) })
 }
 
 func (s *site) create(c natsjs.StreamConfig) natsjs.Stream {
@@ -162,7 +154,7 @@ func (s *site) awaitPoint(name string, since time.Time) *backuprepo.Point {
 	s.Helper()
 	var p *backuprepo.Point
 	state := must(s.Stream(s.ctx, name)).CachedInfo().State
-	poll(s.T, "a point of "+name, func() bool {
+	poll.Until(s.T, patience, "a point of "+name, func() bool {
 		c, err := s.reader().Repository.ReadCatalog(s.ctx, backuprepo.ReadOptions{})
 		if err != nil {
 			return false
@@ -177,7 +169,7 @@ func (s *site) awaitPoint(name string, since time.Time) *backuprepo.Point {
 func (s *site) settle() {
 	s.Helper()
 	begun := time.Now()
-	poll(s.T, "a current backup", func() bool {
+	poll.Until(s.T, patience, "a current backup", func() bool {
 		elapsed := time.Since(begun)
 		return s.survey().Age < elapsed
 	})

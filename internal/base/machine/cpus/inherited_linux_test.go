@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"peregrine/internal/testworld/poll"
 )
 
 // takeThread returns the ID of a thread that ends with the test.
@@ -48,13 +50,7 @@ func cpusOf(t *testing.T, thread int) []int {
 
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
-	for end := time.Now().Add(30 * time.Second); !holds(); <-poll.C {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
+	poll.Until(t, 30*time.Second, what, holds)
 }
 
 func isSettled(thread int) bool {
