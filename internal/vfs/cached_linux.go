@@ -15,7 +15,7 @@ func readCached(fd int, p []byte, off int64) (read, missing bool) {
 // prepareWatch keeps reads from updating the access time, which may wait for the journal. Only the owner of a file may do that, and
 // mincore tells the truth only to the owner and to writers.
 func prepareWatch(fd int) bool {
-	if !unfiltered() {
+	if !mayCall(unix.SYS_MINCORE) {
 		return false
 	}
 	_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_NOATIME)

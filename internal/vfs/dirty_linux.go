@@ -7,13 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unfiltered reports whether the process may call dirty and resident. A seccomp filter, such as that of a
-// systemd unit, may end the process for cachestat and mincore.
-func unfiltered() bool {
-	mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0)
-	return err == nil && mode == 0
-}
-
 // dirty reports whether all pages with the n bytes at off are dirty, and not being written back.
 // It does not wait. Source: cachestat(2), since Linux 6.5.
 func dirty(fd int, off, n int64) bool {

@@ -42,6 +42,7 @@ type Disk struct {
 // OpenDisk returns the tree below root, which it creates if needed. A new root is durable
 // when OpenDisk returns.
 func OpenDisk(root string, options DiskOptions) (*Disk, error) {
+	probeFilter()
 	root, err := filepath.Abs(root)
 	if err != nil {
 		return nil, fmt.Errorf("vfs: open disk: %w", err)

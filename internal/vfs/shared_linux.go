@@ -15,7 +15,7 @@ type mappedShared struct {
 
 // mapShared returns nil if the system does not tell which pages of f are ready. A store could then wait in a page fault.
 func mapShared(f *diskFile, size int64) Shared {
-	if !unfiltered() {
+	if !mayCall(unix.SYS_CACHESTAT) {
 		return nil
 	}
 	b, err := unix.Mmap(f.fd, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
