@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"encoding/binary"
 	"time"
 
 	"peregrine/internal/base/minheap"
@@ -40,20 +39,13 @@ func (s *Stream) Shift(by, now int64) {
 	}
 }
 
-// shift moves the times of all entries.
+// shift moves the times of all entries. Saved lists keep the times of the messages.
 func (d *IDs) shift(by int64) {
 	nanos.Shift(by, &d.forgotten)
-	for i, chunk := range d.chunks {
-		from := 0
-		if i == 0 {
-			from = d.read
-		}
-		for from < len(chunk) {
-			at, _, _, next := d.entry(position(uint64(d.first)+uint64(i))<<32 | position(from))
-			binary.LittleEndian.PutUint64(chunk[from:], uint64(nanos.Add(at, by)))
-			from = next
-		}
+	for i := range d.chunks {
+		d.chunks[i].shift = nanos.Add(d.chunks[i].shift, by)
 	}
+	d.open = false
 }
 
 func (s *Stream) advanceSchedules(now int64) {

@@ -17,7 +17,7 @@ import (
 // after the other, oldest first. A map finds them by the hash of the id. It has no
 // pointers, so the garbage collector need not scan it.
 //
-//	chunks   time i64 | seq u64 | length uvarint | id ┆ time | seq | …
+//	chunks   lists of package idlist
 //	index    hash of an id ─▶ place of its newest entry
 //	clashes  id ─▶ place, for an id whose hash another one has in index
 //
@@ -31,7 +31,9 @@ type IDs struct {
 	window  int64 // nanoseconds; 0: no ids are stored
 	index   map[uint64]position
 	clashes map[string]position
-	chunks  [][]byte
+	chunks  []idChunk
+	bytes   int    // the sum of idChunk.own
+	open    bool   // append may write to the spare capacity of the last chunk
 	first   uint32 // the number of chunks[0]
 	read    int    // offset of the oldest entry in chunks[0]
 
@@ -39,7 +41,6 @@ type IDs struct {
 	unsaved position  // the entries before it are saved
 	saved   store.Seq // an earlier run has saved the ids up to it
 	due     store.Seq // SaveDue saves the ids up to it
-	list    []byte    // memory for Options.Saver
 
 	forgotten int64 // Halve has dropped ids up to this time; 0: none
 
@@ -49,12 +50,19 @@ type IDs struct {
 	hash func([]byte) uint64 // for tests; nil: xxh64
 }
 
+// An idChunk has consecutive entries. Their bytes never change, so the IDSaver shares them, and saving an id takes no further memory.
+type idChunk struct {
+	list  []byte
+	own   int   // the part of its memory that the IDSaver does not count
+	shift int64 // jumps of the clock since the times in list
+}
+
 // position is the position of an entry: the number of its chunk and the offset in
 // it, 32 bits each.
 type position uint64
 
 const (
-	idHead       = 16
+	idHeadMax    = 3 * binary.MaxVarintLen64
 	idChunkLeast = 1 << 10
 	idChunkMost  = 64 << 10
 	// idExpire is the maximum number of old entries that a new one removes, so that
@@ -100,14 +108,17 @@ func (d *IDs) lookUp(id []byte, now int64) (store.Seq, []byte) {
 
 // add stores the id of a message. id is borrowed; at is the time of the
 // message.
-func (d *IDs) add(id []byte, seq store.Seq, at int64) {
+func (d *IDs) add(id []byte, seq store.Seq, at int64) { d.addListed(id, seq, at, nil) }
+
+// addListed is add for an id that may be the first element of listed, which is shared.
+func (d *IDs) addListed(id []byte, seq store.Seq, at int64, listed []byte) {
 	if d.window <= 0 {
 		return
 	}
 	d.expire(at, idExpire)
-	p := d.append(id, seq, at)
+	p := d.append(idlist.ID{Seq: seq, Time: at, ID: id}, listed)
 	if seq <= d.saved {
-		d.unsaved = p&^math.MaxUint32 | position(len(d.chunks[len(d.chunks)-1]))
+		d.unsaved = p&^math.MaxUint32 | position(len(d.chunks[len(d.chunks)-1].list))
 	}
 	if d.index == nil {
 		d.index = make(map[uint64]position)
@@ -128,37 +139,43 @@ func (d *IDs) add(id []byte, seq store.Seq, at int64) {
 	d.index[hash] = p
 }
 
-// append adds an entry at the end.
-func (d *IDs) append(id []byte, seq store.Seq, at int64) position {
-	size := idHead + binary.MaxVarintLen32 + len(id)
-	n := len(d.chunks)
-	if n == 0 || cap(d.chunks[n-1])-len(d.chunks[n-1]) < size {
-		room := idChunkLeast
-		if n > 0 {
-			room = min(2*cap(d.chunks[n-1]), idChunkMost)
-		}
-		d.chunks = append(d.chunks, make([]byte, 0, max(room, size)))
-		n++
+// append adds an entry at the end. It copies the entry, unless listed begins with it and the last chunk is full.
+func (d *IDs) append(id idlist.ID, listed []byte) position {
+	var last idChunk
+	if n := len(d.chunks); n > 0 {
+		last = d.chunks[n-1]
 	}
-	c := d.chunks[n-1]
-	p := position(uint64(d.first)+uint64(n-1))<<32 | position(len(c))
-	c = binary.LittleEndian.AppendUint64(c, uint64(at))
-	c = binary.LittleEndian.AppendUint64(c, uint64(seq))
-	c = binary.AppendUvarint(c, uint64(len(id)))
-	d.chunks[n-1] = append(c, id...)
+	spare := last.list[len(last.list):cap(last.list)]
+	size := idHeadMax + len(id.ID)
+	first, rest, ok := idlist.Cut(listed)
+	switch {
+	case d.open && len(spare) >= size:
+	case !ok || first.Seq != id.Seq || first.Time != id.Time || !bytes.Equal(first.ID, id.ID):
+		room := max(min(2*len(last.list), idChunkMost), idChunkLeast, size)
+		d.chunks = append(d.chunks, idChunk{list: make([]byte, 0, room), own: room})
+		d.bytes += room
+		d.open = true
+	case len(spare) == 0 || &spare[0] != &listed[0] || last.shift != 0: // otherwise listed continues the last chunk
+		d.chunks = append(d.chunks, idChunk{list: listed[:0]})
+		d.open = false
+	}
+	c := &d.chunks[len(d.chunks)-1]
+	p := position(uint64(d.first)+uint64(len(d.chunks)-1))<<32 | position(len(c.list))
+	if d.open {
+		c.list = idlist.Append(c.list, id)
+	} else {
+		c.list = c.list[:len(c.list)+len(listed)-len(rest)]
+	}
 	return p
 }
 
+func (d *IDs) chunk(p position) *idChunk { return &d.chunks[uint32(p>>32)-d.first] }
+
 // entry decodes an entry. next is the offset after it.
 func (d *IDs) entry(p position) (at int64, seq store.Seq, id []byte, next int) {
-	c := d.chunks[uint32(p>>32)-d.first]
-	from := int(uint32(p))
-	at = int64(binary.LittleEndian.Uint64(c[from:]))
-	seq = store.Seq(binary.LittleEndian.Uint64(c[from+8:]))
-	size, n := binary.Uvarint(c[from+idHead:])
-	from += idHead + n
-	next = from + int(size)
-	return at, seq, c[from:next], next
+	c := d.chunk(p)
+	e, rest, _ := idlist.Cut(c.list[uint32(p):])
+	return nanos.Add(e.Time, c.shift), e.Seq, e.ID, len(c.list) - len(rest)
 }
 
 // expire removes expired entries, up to the limit most. more means that there may be others.
@@ -167,8 +184,9 @@ func (d *IDs) expire(now int64, most int) (more bool) {
 		d.forgotten = 0
 	}
 	for ; len(d.chunks) > 0; most-- {
-		if d.read == len(d.chunks[0]) {
-			d.chunks[0] = nil
+		if d.read == len(d.chunks[0].list) {
+			d.bytes -= d.chunks[0].own
+			d.chunks[0] = idChunk{}
 			d.chunks = d.chunks[1:]
 			d.first++
 			d.read = 0
@@ -233,7 +251,7 @@ func (d *IDs) next() (int64, bool) {
 	if len(d.chunks) == 0 || len(d.index) == 0 {
 		return 0, false
 	}
-	if d.read == len(d.chunks[0]) {
+	if d.read == len(d.chunks[0].list) {
 		return 0, true // expire goes on to the next chunk
 	}
 	at, _, _, _ := d.entry(position(d.first)<<32 | position(d.read))

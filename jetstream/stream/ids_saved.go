@@ -3,6 +3,7 @@ package stream
 import (
 	"iter"
 	"math"
+	"slices"
 
 	"peregrine/internal/formats/idlist"
 	"peregrine/jetstream/api"
@@ -18,8 +19,8 @@ import (
 
 // An IDSaver stores ids apart from their messages.
 type IDSaver interface {
-	// SaveIDs logs an idlist that continues the previous one. newest is its last element. Both are borrowed. SaveIDs returns
-	// false if it cannot store ids at present.
+	// SaveIDs logs an idlist that continues the previous one. list is shared, and the saver counts its memory from now on.
+	// newest is its last element. SaveIDs returns false if it cannot store ids at present.
 	SaveIDs(list []byte, newest idlist.ID) bool
 }
 
@@ -46,7 +47,7 @@ func (d *IDs) from(p position) iter.Seq2[idlist.ID, position] {
 func (d *IDs) atOrAfter(p position) (position, bool) {
 	p = max(p, position(d.first)<<32|position(d.read))
 	for i := int(uint32(p>>32) - d.first); i < len(d.chunks); i++ {
-		if int(uint32(p)) < len(d.chunks[i]) {
+		if int(uint32(p)) < len(d.chunks[i].list) {
 			return p, true
 		}
 		p = (p>>32 + 1) << 32
@@ -137,7 +138,7 @@ func (d *IDs) SaveDue() {
 	}
 }
 
-// save saves the ids up to a sequence, and as many later ones as fit into the last list. It may pause between lists.
+// save saves the ids up to a sequence, and the later ones of the same chunk. It may pause between lists.
 func (d *IDs) save(through store.Seq) {
 	const idsPerElement = 16 // take as long as one element of Spend
 	for n := 0; ; {
@@ -146,22 +147,23 @@ func (d *IDs) save(through store.Seq) {
 		}
 		d.messages.Spend(n / idsPerElement)
 		n = 0
-		list := d.list[:0]
+		start, _ := d.atOrAfter(d.unsaved)
+		c := d.chunk(start)
+		list := slices.Clip(c.list[uint32(start):])
 		var newest idlist.ID
 		var end position
-		for newest, end = range d.from(d.unsaved) {
-			list = idlist.Append(list, newest)
+		for newest, end = range d.from(start) {
 			n++
-			if len(list) >= idlist.ListBytes {
+			if int(uint32(end)) == len(c.list) {
 				break
 			}
-		}
-		if cap(list) <= idChunkLeast { // an idle stream keeps little memory
-			d.list = list
 		}
 		if !d.options.Saver.SaveIDs(list, newest) {
 			return
 		}
+		shared := min(c.own, len(list))
+		c.own -= shared
+		d.bytes -= shared
 		d.unsaved = end
 	}
 }

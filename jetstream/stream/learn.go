@@ -27,7 +27,8 @@ type learning struct {
 	next, last store.Seq
 	window     store.Seq // first sequence of the duplicate window
 	now        int64
-	postponed  bool // a failed read has interrupted startLearning, so Unlearnt repeats it
+	postponed  bool   // a failed read has interrupted startLearning, so Unlearnt repeats it
+	listed     []byte // from the last call of LearnRemoved
 
 	schedules map[string]learntSchedule // by subject
 	fired     map[string]int64          // next times of schedules that have fired, by their subjects
@@ -128,7 +129,7 @@ func (d *IDs) KeepNewest() {
 	}
 	oldest := len(d.chunks)
 	for size := 0; oldest > 0 && size < idsHandedOver; oldest-- {
-		size += len(d.chunks[oldest-1])
+		size += len(d.chunks[oldest-1].list)
 	}
 	for id := range d.from(position(d.first+uint32(oldest)) << 32) {
 		d.keep(id.ID, id.Seq, id.Time)
@@ -210,7 +211,7 @@ func (s *Stream) Learn(m *store.Message) error {
 	h.Parse(m.Header)
 	if id := s.decider.learntID(m, &h); id != nil && l.stage == learnWindow {
 		if k := s.options.IDs; (k == nil || m.Seq < k.KeptFrom()) && m.Seq != s.ids.newest { // or LearnRemoved has added it
-			s.ids.add(id, m.Seq, min(m.Time, l.now))
+			s.ids.addListed(id, m.Seq, min(m.Time, l.now), l.listed)
 		}
 		if expires(m.TTL) {
 			s.ids.due = m.Seq
@@ -226,20 +227,27 @@ func (s *Stream) Learn(m *store.Message) error {
 }
 
 // LearnRemoved is Learn for an id that the owner has kept apart from its message. It has an effect only if Learn cannot find the id,
-// and no IDKeeper has it. The owner calls it before Learn of the same message. id is borrowed.
-func (d *IDs) LearnRemoved(id []byte, seq store.Seq, at int64) {
-	if k := d.options.IDs; k != nil {
-		if learnt, known := d.find(id, at); (known && learnt >= seq) || seq >= k.KeptFrom() {
+// and no IDKeeper has it. The owner calls it before Learn of the same message. The id is the first element of the idlist listed,
+// which is shared.
+func (s *Stream) LearnRemoved(listed []byte, now int64) {
+	first, _, _ := idlist.Cut(listed)
+	id, seq := first.ID, first.Seq
+	at := min(first.Time, now) // an id from the future would keep all later ones
+	if s.Learning() {
+		s.learning.listed = listed
+	}
+	if k := s.options.IDs; k != nil {
+		if learnt, known := s.ids.find(id, at); (known && learnt >= seq) || seq >= k.KeptFrom() {
 			return
 		}
 	}
-	_, last := d.messages.Bounds()
-	if len(id) == 0 || seq > last || !(idlist.IsUnmarkedCopy(id) || d.messages.Missing(seq)) {
+	_, last := s.messages.Bounds()
+	if len(id) == 0 || seq > last || !(idlist.IsUnmarkedCopy(id) || s.messages.Missing(seq)) {
 		return
 	}
-	d.add(id, seq, at)
+	s.ids.addListed(id, seq, at, listed)
 	if seq == last {
-		d.setLast(id)
+		s.ids.setLast(id)
 	}
 }
 

@@ -56,7 +56,7 @@ func TestReplicateKeepsIDs(t *testing.T) {
 	for i, id := range ids {
 		h.pub(fmt.Sprintf(`{"seq":%d,"duplicate": true}`, i+1), "a", "", "Nats-Msg-Id: "+id)
 	}
-	if n := strings.Count(string(h.s.ids.chunks[0]), "never"); n != 1 {
+	if n := strings.Count(string(h.s.ids.chunks[0].list), "never"); n != 1 {
 		t.Errorf("an id is %d times in memory", n)
 	}
 }

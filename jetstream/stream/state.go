@@ -5,20 +5,10 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// StateBytes returns approximately the memory of the stream's message ids and schedules. Its cost is constant. saved is the memory
-// of Options.Saver. The result includes room for saving all ids, because a removal cannot be refused.
-func (s *Stream) StateBytes(saved int) (ids, schedules int) {
+// StateBytes returns approximately the memory of the stream's message ids and schedules, without the lists that its owner has saved.
+func (s *Stream) StateBytes() (ids, schedules int) {
 	const indexEntry, schedule = 32, 24
-	const growing = 8 // later chunks have their full size
-	chunks := s.ids.chunks
-	ids = idChunkMost * max(len(chunks)-growing, 0)
-	for _, chunk := range chunks[:min(len(chunks), growing)] {
-		ids += cap(chunk)
-	}
-	if s.options.Saver != nil {
-		saved = max(saved, ids)
-	}
-	return indexEntry*len(s.ids.index) + ids + saved, schedule * len(s.schedules.heap)
+	return indexEntry*len(s.ids.index) + s.ids.bytes, schedule * len(s.schedules.heap)
 }
 
 // Adds reports what the message for which Options.Room runs would add to the memory of the stream: a subject, an id, or a

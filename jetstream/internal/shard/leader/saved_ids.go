@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"time"
@@ -48,8 +47,8 @@ const (
 	idPartBytes = 2 << 20
 	// A part grows for one duplicate window, and at least for idPartTime.
 	idPartTime = 10 * time.Second
-	// idListMemory is about the memory that a list needs beside its bytes.
-	idListMemory = 96
+	// idListMemory is about the memory that a list needs beside its bytes, also in the stream's table of ids.
+	idListMemory = 136
 )
 
 // idSaver is a stream as a stream.IDSaver.
@@ -69,7 +68,7 @@ func (s idSaver) SaveIDs(list []byte, newest idlist.ID) bool {
 		ids.growing = p
 	}
 	state := p.asset.State
-	state.SetAttribute(idlist.Key(p.lists), bytes.Clone(list))
+	state.SetAttribute(idlist.Key(p.lists), list)
 	state.Stand(store.Position{Stream: newest.Seq}, store.Position{})
 	_ = state.Commit() // the engine reports a consumer that has stopped
 	ids.count(p, list, newest.Time)
@@ -167,8 +166,7 @@ func (ids *savedIDs) recall(below store.Seq) {
 		if at.seq >= below {
 			return
 		}
-		id, _, _ := idlist.Cut(ids.lists[at.list][at.offset:])
-		s.rules.IDs().LearnRemoved(id.ID, id.Seq, min(id.Time, s.set.now)) // an id from the future would keep all later ones
+		s.rules.LearnRemoved(ids.lists[at.list][at.offset:], s.set.now)
 		if len(ids.unrecalled)%limitEvery == 0 {
 			s.memory.limitIDs(s)
 		}

@@ -35,9 +35,9 @@ func (m *stateMemory) update(s *Stream) {
 	const precision = 1 << 10 // keeps most messages from changing the budget
 	var now stateMemory
 	if !s.gone {
-		ids, schedules := s.rules.StateBytes(s.savedIDs.size())
+		ids, schedules := s.rules.StateBytes()
 		now = stateMemory{
-			ids:       int64(ids) &^ (precision - 1),
+			ids:       int64(ids+s.savedIDs.size()) &^ (precision - 1),
 			schedules: int64(schedules) &^ (precision - 1),
 			consumers: int64(s.size.consumers)*consumerMemory + int64(s.size.parsed+s.size.newest),
 			pending:   int64(s.size.pending) * pendingMemory &^ (16*precision - 1),
