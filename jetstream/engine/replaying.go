@@ -52,7 +52,8 @@ func (p *opening) record(r commitlog.Record) error {
 	if g := a.groupOf(); g != nil {
 		p.journalPosition(g, r.Position)
 	}
-	if p.window.add(l, r.Position, kind, data); p.window.bytes >= windowBytes {
+	p.window.add(l, r.Position, kind, data)
+	if p.window.full() {
 		p.replayLater()
 	}
 	return nil

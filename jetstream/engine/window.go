@@ -10,8 +10,11 @@ import (
 )
 
 const (
-	windowBytes  = 16 << 20 // size of the records that are replayed together
-	segmentBytes = 1 << 20  // largest piece of memory for them
+	// The records that are replayed together have windowBytesMin, and listBytes more for each asset, up to windowBytesMax. Few assets
+	// stay in the processor's cache anyway.
+	windowBytesMin, listBytes, windowBytesMax = 1 << 20, 16 << 10, 16 << 20
+
+	segmentBytes = 1 << 20 // largest piece of memory for them
 )
 
 // replayWindow collects records of the log and replays them asset by asset, several
@@ -77,6 +80,10 @@ func (w *replayWindow) list(a *asset) *replayList {
 func (w *replayWindow) add(l *replayList, position commitlog.Position, kind commitlog.Kind, data []byte) {
 	l.records = append(l.records, replayRecord{position, kind, w.copy(data)})
 	w.bytes += len(data)
+}
+
+func (w *replayWindow) full() bool {
+	return w.bytes >= min(windowBytesMin+listBytes*len(w.lists), windowBytesMax)
 }
 
 // copy copies data; the copy is valid until the next flush.
