@@ -45,8 +45,8 @@ type held struct {
 	gone     bool // the stream has removed it
 }
 
-func (m *keyModel) Append(kind uint8, head, _ []byte) {
-	if err := m.copied.Replay(kind, head); err != nil {
+func (m *keyModel) Append(kind uint8, head, body []byte) {
+	if err := m.copied.Replay(kind, slices.Concat(head, body)); err != nil {
 		m.t.Fatal(err)
 	}
 }

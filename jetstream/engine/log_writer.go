@@ -49,6 +49,7 @@ type flight struct {
 const (
 	batchBytes = 1 << 20 // size at which a batch accepts no more records
 	runBytes   = 4000    // size limit of several messages in one record, which damage would destroy together
+	sparesMax  = 4       // unused batches that keep their memory; one burst can fill many
 )
 
 // open attaches the writer to a log that ends at end. The replayed records all have the mark 1.
@@ -160,7 +161,9 @@ func (w *logWriter) taken() {
 	w.early.taken(b.HasDirects(), w.handed)
 	w.fly(flight{w.end, w.handed})
 	b.Reset()
-	w.spare = append(w.spare, b)
+	if len(w.spare) < sparesMax {
+		w.spare = append(w.spare, b)
+	}
 	w.batches = append(w.batches[:0], w.batches[1:]...)
 }
 

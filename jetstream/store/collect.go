@@ -85,7 +85,11 @@ func (c *ConsumerState) Commit() error {
 	if c.log != nil {
 		ch := c.changeOf(e)
 		e.record = appendChange(e.record[:0], ch)
-		c.log.Append(ch.kind(e.cleared), e.record, nil)
+		var tail []byte // the record ends with this value, which never changes, so the log needs no copy while it waits for the disk
+		if n := len(ch.Attributes); n > 0 {
+			tail = ch.Attributes[n-1].Value
+		}
+		c.log.Append(ch.kind(e.cleared), e.record[:len(e.record)-len(tail)], tail)
 		ch.reset()
 	}
 	clear(e.attributes)
