@@ -24,7 +24,7 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 	if !fromArchive || len(s.consumers) > 0 { // a backup may leave the consumers out
 		s.rules.Recheck()
 	}
-	s.learn(func(err error) {
+	s.learn(new(learnMemory), func(err error) {
 		if err != nil {
 			done(err)
 			return
@@ -122,9 +122,15 @@ func copyHeaders(msgs []store.Message, views []store.View) (cold []store.View) {
 	return cold
 }
 
+// learnMemory serves all parts of learn. New memory for each part would double the heap of a recovery.
+type learnMemory struct {
+	msgs   []store.Message
+	buffer []byte
+}
+
 // learn reads stored messages for the stream's tables of message ids and schedules, a part at a time.
 // It calls done when the stream can accept messages, and then reads the rest.
-func (s *Stream) learn(done func(error)) {
+func (s *Stream) learn(mem *learnMemory, done func(error)) {
 	if s.gone {
 		return
 	}
@@ -145,7 +151,7 @@ func (s *Stream) learn(done func(error)) {
 		most = uint64(min(max(16*b.Tree().Heap()/max(b.Pool(memory.Streams).Used(), 1), 16), 1024))
 	}
 	views, err := s.rules.Unlearnt(make([]store.View, 0, min(most, held+1)))
-	if len(views) == 0 && s.retryLater(err, func() { s.learn(done) }) {
+	if len(views) == 0 && s.retryLater(err, func() { s.learn(mem, done) }) {
 		return
 	}
 	if (err != nil && !errors.Is(err, store.ErrUnavailable)) || len(views) == 0 {
@@ -153,18 +159,23 @@ func (s *Stream) learn(done func(error)) {
 		done(err)
 		return
 	}
-	msgs := make([]store.Message, len(views))
+	mem.msgs = append(mem.msgs[:0], make([]store.Message, len(views))...)
+	msgs := mem.msgs
 	if s.set.shared.Budget.Tree().Hard() {
 		views = copyHeaders(msgs, views)
 	}
-	s.host.Read(reads.Job{Views: views, Done: func(read []store.Message) {
+	if size := store.Size(views); cap(mem.buffer) < size {
+		mem.buffer = make([]byte, size+size/8)
+	}
+	s.host.Read(reads.Job{Views: views, Buffer: mem.buffer, Done: func(read []store.Message) {
 		if s.gone {
 			return
 		}
+		rest := read
 		for i := range msgs {
 			if msgs[i].Seq == 0 {
-				msgs[i] = read[0]
-				read = read[1:]
+				msgs[i] = rest[0]
+				rest = rest[1:]
 			}
 			if msgs[i].Seq == 0 {
 				continue
@@ -175,6 +186,7 @@ func (s *Stream) learn(done func(error)) {
 				return
 			}
 		}
-		s.learn(done)
+		reads.Recycle(read)
+		s.learn(mem, done)
 	}})
 }
