@@ -28,9 +28,14 @@ func (s *Shard) Staging() bool { return s.engine.log.Staging() }
 // calls App.Durable on the caller's goroutine if the log has committed them. It reads and writes no file. If the changes
 // leave other work, it wakes the shard. now is the time in Unix nanoseconds.
 func (s *Shard) Changed(now int64) {
-	s.steps++
 	s.flush()
 	s.confirm()
+	s.ChangedMemory(now)
+}
+
+// ChangedMemory is Changed for changes of streams in memory. It leaves the log to the shard's next step.
+func (s *Shard) ChangedMemory(now int64) {
+	s.steps++
 	if !slices.ContainsFunc(s.touched, (*asset).needsExpiry) {
 		s.settle(now)
 	}

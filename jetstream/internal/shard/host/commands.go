@@ -110,16 +110,16 @@ func (st *Stream) Suspend(entry *replica.StreamEntry) *replica.Stored {
 
 // Answer passes a prepared call to the leader. The shard owns the call from now on.
 func (st *Stream) Answer(c *call.Call, h leader.Handler) {
-	st.Do(func() { st.passToLeader(c, h) })
+	st.request(task{do: func() { st.passToLeader(c, h) }})
 }
 
 // PutConsumer creates or changes a consumer as the controller has decided, and answers the call.
 // dequeued runs on the controller, after the reports of earlier changes and before the report of this one.
 func (st *Stream) PutConsumer(c *call.Call, d api.ConsumerDecision, dequeued func()) {
-	st.Do(func() {
+	st.request(task{do: func() {
 		st.shard.config.Controller(dequeued)
 		st.passToLeader(c, leader.PutConsumer(d))
-	})
+	}})
 }
 
 func (st *Stream) passToLeader(c *call.Call, h leader.Handler) {
@@ -216,7 +216,7 @@ func GatherStreams[T any](streams []*Stream, ask func(*Stream) T, done func([]T)
 				if st.shard != s {
 					continue
 				}
-				st.submit(task{do: func() {
+				st.submitFairly(task{do: func() {
 					results[i] = ask(st)
 					if left.Add(-1) == 0 {
 						s.config.Controller(func() { done(results) })

@@ -21,6 +21,7 @@ type inbox struct {
 	// These count what is posted and not handled yet. A get on a loop may overtake only the gets of other loops.
 	getsOf []atomic.Int32 // by loop: batches that have only direct gets
 	others atomic.Int32   // the other batches, and functions
+	calls  atomic.Int32   // the functions among others
 
 	bytes     memory.Counter // of batches that are not handled yet
 	msgs      atomic.Int64
@@ -81,6 +82,7 @@ func (b *Batch) countArrivals() (idle bool) {
 // Post runs f on the shard in its next turn. Streams may be paused then.
 func (s *Shard) Post(f func()) {
 	s.inbox.others.Add(1)
+	s.inbox.calls.Add(1)
 	s.inbox.list.add(&posted{f: f})
 	s.engine.Ring()
 }
@@ -98,15 +100,14 @@ func (s *Shard) Do(f func()) {
 // Do runs f as a task of the stream, after the stream's earlier work. f may use only this stream.
 func (st *Stream) Do(f func()) { st.shard.Post(func() { st.submit(task{do: f}) }) }
 
-// doUrgently is Do for work that may overtake a flood of publishes.
-func (st *Stream) doUrgently(f func()) {
-	st.shard.Post(func() { st.submit(task{do: f, urgent: true}) })
-}
+// request is Do for the work of clients, which shares the shard's time with the other streams.
+func (st *Stream) request(t task) { st.shard.Post(func() { st.submitFairly(t) }) }
 
-// doFirst is Do for work that releases a resource of the whole shard. It overtakes the stream's backlog.
-func (st *Stream) doFirst(f func()) {
-	st.shard.Post(func() { st.submit(task{do: f, first: true}) })
-}
+// doUrgently is request for work that may overtake a flood of publishes.
+func (st *Stream) doUrgently(f func()) { st.request(task{do: f, urgent: true}) }
+
+// doFirst is request for work that releases a resource of the whole shard. It overtakes the stream's backlog.
+func (st *Stream) doFirst(f func()) { st.request(task{do: f, first: true}) }
 
 // Waiting returns the number of batches and functions that the shard has not handled yet.
 func (s *Shard) Waiting() int {
@@ -126,6 +127,7 @@ func (s *Shard) collect() (funcs []func()) {
 	funcs, s.inbox.funcs = s.inbox.funcs, nil
 	if len(funcs) > 0 {
 		s.inbox.others.Add(-int32(len(funcs)))
+		s.inbox.calls.Add(-int32(len(funcs)))
 	}
 	return funcs
 }

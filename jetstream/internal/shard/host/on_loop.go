@@ -36,20 +36,22 @@ func (b *Batch) Submit() (stored bool) {
 }
 
 // publishNow stores the first messages of a small batch, and removes them from the batch. It does so
-// if they need no write to the disk, and the shard is at rest. Deliveries to consumers,
+// if they need no write to the disk, and overtake no work. Deliveries to consumers,
 // timers and files remain work of the shard.
 func (s *Shard) publishNow(b *Batch) {
 	if len(b.items) >= WakeItems || b.bytes >= wakeBytes || !b.needsNoWrite() || !s.engine.Hold() {
 		return
 	}
 	defer s.engine.Release()
-	if !s.atRest() || s.inbox.msgs.Load() > 0 || s.engine.Full() || !b.items[0].light() {
+	resting := s.atRest() && s.inbox.msgs.Load() == 0
+	mayStore := func(i *Item) bool { return (resting || i.stream.idleInMemory()) && i.light() }
+	if s.engine.Full() || !mayStore(&b.items[0]) {
 		return
 	}
 	now := s.config.Env.Now()
 	s.leaders.SetNow(now)
 	n := 0
-	for ok := true; ok; ok = n < len(b.items) && b.items[n].light() {
+	for ok := true; ok; ok = n < len(b.items) && mayStore(&b.items[n]) {
 		b.items[n].stream.serve(&b.items[n])
 		timeTask(b.items[n].stream, now, 1)
 		n++
@@ -57,7 +59,11 @@ func (s *Shard) publishNow(b *Batch) {
 	s.leaders.CommitConsumers()
 	s.output.Seal()
 	s.scheduleWake()
-	s.engine.Changed(now)
+	if resting {
+		s.engine.Changed(now)
+	} else {
+		s.engine.ChangedMemory(now)
+	}
 	s.storedByLoops += n
 	if s.schedule.waiting() > 0 || s.storedByLoops >= TurnItems { // only a step of the shard balances its memory
 		s.storedByLoops = 0
@@ -66,6 +72,13 @@ func (s *Shard) publishNow(b *Batch) {
 	rest := copy(b.items, b.items[n:])
 	clear(b.items[rest:])
 	b.items = b.items[:rest]
+}
+
+// idleInMemory reports whether the stream needs no log and has no work, whatever the other streams wait for. The caller holds the shard.
+func (st *Stream) idleInMemory() bool {
+	s := st.shard
+	return st.inMemory && st.arrivals.items.Load() == 0 && !st.behind() && s.inbox.calls.Load() == 0 && len(s.gets.waiting) == 0 &&
+		s.engine.Err() == nil
 }
 
 // needsNoWrite reports whether a batch has only publishes that are committed as soon as they are stored.

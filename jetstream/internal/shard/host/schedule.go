@@ -31,6 +31,8 @@ const (
 	taskBytes = 128 << 10
 
 	firstTaskItems = 16
+	// Of the streams for which functions bring requests in one turn, so many count as fresh. A list asks hundreds.
+	freshRequests = 16
 
 	// A round of deliveries has at least roundRuns runs, so a consumer that lags gains on a flood.
 	roundRuns = 4
@@ -58,6 +60,7 @@ type schedule struct {
 	servedQuiet bool
 	servedBusy  bool
 	delivered   bool
+	requests    int // calls of submitFairly
 }
 
 // share is a stream's part of the schedule.
@@ -77,6 +80,7 @@ func (q *schedule) beginTurn(now int64) {
 	q.now = now
 	q.cost = 0
 	q.delivered = false
+	q.requests = 0
 	if q.awaited != nil && !q.awaited.Holds() {
 		q.awaited = nil
 	}
@@ -108,24 +112,44 @@ func (st *Stream) Schedule() {
 	}
 }
 
+// addBusy is Stream.Schedule for a stream that was not idle.
+func (q *schedule) addBusy(st *Stream) {
+	if !st.share.scheduled.Load() {
+		st.share.scheduled.Store(true)
+		q.busy.Push(st)
+	}
+}
+
+// submitFairly is submit for a posted function. Those run before the slices, so only the first one in a turn begins its task at once,
+// unless another stream is fresh.
+func (st *Stream) submitFairly(t task) {
+	q := &st.shard.schedule
+	q.requests++
+	if q.requests == 1 && q.fresh.Len() == 0 {
+		st.submit(t)
+		return
+	}
+	st.postpone(t)
+	st.share.owed++ // the stream's items need not enter the backlog for this task
+	if q.requests <= freshRequests {
+		st.Schedule()
+	} else {
+		q.addBusy(st)
+	}
+}
+
 // scheduleWaiting schedules the streams whose backlogs or consumers have waited, and may go on now.
 func (s *Shard) scheduleWaiting() {
 	q := &s.schedule
-	resume := func(st *Stream) {
-		if !st.share.scheduled.Load() {
-			st.share.scheduled.Store(true)
-			q.busy.Push(st)
-		}
-	}
 	for _, st := range s.pauses.behind {
-		if st.mayCatchUp() {
-			resume(st)
+		if !st.share.scheduled.Load() && st.mayCatchUp() {
+			q.addBusy(st)
 		}
 	}
 	if len(q.congested) > 0 && s.output.Room() >= 0 {
 		for _, st := range q.congested {
 			st.share.congested = false
-			resume(st)
+			q.addBusy(st)
 		}
 		q.congested = nil
 	}

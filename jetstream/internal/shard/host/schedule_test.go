@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/shard/shardtest"
+	"peregrine/jetstream/internal/state/call"
 )
 
 func oneSubject(c *api.StreamConfig) {
@@ -148,4 +149,42 @@ func TestFloodDoesNotStopAQuietPublisher(t *testing.T) {
 	if got := s.Take(); !slices.Equal(got, append([]string{"room"}, acks("p", 1, 2)...)) {
 		t.Errorf("effects %q", got)
 	}
+}
+
+// I3
+func TestRequestsFromTheControllerShareTheShard(t *testing.T) {
+	s := shardtest.New(t)
+	busy, quiet := s.Create(s.NewStream("B", oneSubject)), s.Create(s.NewStream("S", oneSubject))
+	var want []string
+	for i := range 3 {
+		c := call.New(s.Env, &call.Kind{}, s.Account, shardtest.Incoming("request", "", ""), nil)
+		busy.Answer(c, func(*leader.Stream, *call.Call) { s.Record("request %d after %d", i, stored(quiet)) })
+		want = append(want, fmt.Sprintf("request %d after 1", i))
+	}
+	s.Publish(quiet, "", "")
+	s.Want(want...)
+}
+
+func TestLoopStoresInMemoryWhileAnotherStreamWaitsForTheDisk(t *testing.T) {
+	s := shardtest.New(t)
+	file, memory := s.Create(s.NewStream("F", nil)), s.Create(s.NewStream("S", oneSubject))
+	submit := func(reply string) bool {
+		b := s.Host.NewBatch()
+		b.AddPublish(memory, shardtest.Incoming("k", reply, ""))
+		return b.Submit()
+	}
+	s.HoldSyncs = true
+	s.Publish(file, "file", "")
+	s.Want()
+	s.Publish(file, "file", "")
+	if !submit("first") {
+		t.Error("the loop has left the message to the shard")
+	}
+	s.Publish(memory, "second", "")
+	if submit("third") {
+		t.Error("the loop has overtaken the inbox")
+	}
+	s.Want("first: ack 1", "second: ack 2", "third: ack 3")
+	s.HoldSyncs = false
+	s.Want(acks("file", 1, 2)...)
 }
