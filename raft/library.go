@@ -179,9 +179,15 @@ func (r *Replica) hold(messages []*pb.Message) {
 	}
 }
 
+// Synced is Shard.Synced for the records of this replica alone.
+func (r *Replica) Synced(m Mark) {
+	r.synced = max(r.synced, m)
+	r.touch()
+}
+
 // deliver passes on the held messages whose records are synced.
 func (r *Replica) deliver() {
-	for len(r.held) > 0 && r.held[0].mark <= r.shard.synced {
+	for len(r.held) > 0 && r.held[0].mark <= max(r.shard.synced, r.synced) {
 		messages := r.held[0].messages
 		r.held[0] = held{}
 		if r.held = r.held[1:]; len(r.held) == 0 {

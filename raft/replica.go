@@ -26,8 +26,9 @@ type Replica struct {
 	serveState serveState
 
 	durable
-	mark Mark   // of the newest record
-	held []held // oldest first
+	mark   Mark   // of the newest record
+	synced Mark   // see Synced
+	held   []held // oldest first
 
 	role      Role
 	cause     Cause

@@ -24,7 +24,9 @@ type Batch struct {
 	arena   []byte // copied heads
 	bytes   int    // size in the log, without the header of the batch
 	directs []ownedDirect
-	direct  int // number of bytes that directs write
+	direct  int      // number of bytes that directs write
+	moved   int      // number of entries that other batches have appended
+	origins []origin // of the entries, see AddFrom
 	first   Position
 	end     Position
 }
@@ -51,7 +53,17 @@ type entry struct {
 	position Position
 	kind     Kind
 	flags    uint8
+	moved    bool // another batch has appended it
 }
+
+// origin is an entry of another batch.
+type origin struct {
+	batch *Batch
+	index int
+}
+
+// movedBytes is about the memory of an entry.
+const movedBytes = 80
 
 // Add adds a record. payload is borrowed until Append returns.
 func (b *Batch) Add(owner *Owner, kind Kind, payload []byte) {
@@ -64,6 +76,25 @@ func (b *Batch) AddParts(owner *Owner, kind Kind, head, body []byte) {
 	e := entry{owner: owner, kind: kind, body: body, headOff: len(b.arena), headLen: len(head)}
 	b.arena = append(b.arena, head...)
 	b.add(e)
+}
+
+// AddFrom adds record i of another batch, so that it overtakes the other records there. The caller keeps the order of each owner's
+// records, and adds no records in other ways. After a successful Append of b, from keeps only the record's index and position.
+func (b *Batch) AddFrom(from *Batch, i int) {
+	e := &from.entries[i]
+	b.AddParts(e.owner, e.kind, from.arena[e.headOff:][:e.headLen], e.body)
+	b.entries[len(b.entries)-1].flags = e.flags
+	b.origins = append(b.origins, origin{from, i})
+}
+
+// leaveOrigins completes AddFrom.
+func (b *Batch) leaveOrigins() {
+	for i, o := range b.origins {
+		e := &o.batch.entries[o.index]
+		o.batch.bytes -= recordSize(e.size())
+		o.batch.moved++
+		*e = entry{position: b.entries[i].position, moved: true}
+	}
 }
 
 // Extend appends payload to the newest record. payload is borrowed like the rest of
@@ -117,14 +148,20 @@ func (e *entry) size() int { return e.headLen + len(e.body) }
 func (b *Batch) Len() int { return len(b.entries) }
 
 // Bytes returns the size of the records in the log, plus the bytes that Directs
-// write.
-func (b *Batch) Bytes() int { return b.bytes + b.direct }
+// write. A record that another batch has appended still counts a little.
+func (b *Batch) Bytes() int { return b.bytes + b.direct + b.moved*movedBytes }
 
-// Position returns the position of record i after a successful Append.
+// RecordBytes returns the size of the records in the log.
+func (b *Batch) RecordBytes() int { return b.bytes }
+
+// Owner returns the owner of record i, which has no position yet.
+func (b *Batch) Owner(i int) OwnerID { return b.entries[i].owner.id }
+
+// Position returns the position of record i after a successful Append, and 0 before.
 func (b *Batch) Position(i int) Position { return b.entries[i].position }
 
 // End returns the position after the last record, after a successful Append.
-// The batch is committed when the log's committed position is at or beyond it.
+// The batch is committed when the log's committed position is at or beyond it. It is 0 if other batches have appended all records.
 func (b *Batch) End() Position { return b.end }
 
 // Reset empties the batch and keeps its memory.
@@ -136,6 +173,7 @@ func (b *Batch) Reset() {
 	b.directs = b.directs[:0]
 	b.bytes, b.direct, b.first, b.end, b.Urgent = 0, 0, 0, 0, false
 	b.Lazy, b.Callers = false, 0
+	b.moved, b.origins = 0, b.origins[:0]
 }
 
 // hash hashes the entries that have no hash yet.
@@ -162,6 +200,9 @@ func (b *Batch) hash() {
 func (b *Batch) copyTo(room []byte) {
 	for i := range b.entries {
 		e := &b.entries[i]
+		if e.moved {
+			continue
+		}
 		copy(room[recordHead:], b.arena[e.headOff:e.headOff+e.headLen])
 		copy(room[recordHead+e.headLen:], e.body)
 		room = room[recordSize(e.size()):]

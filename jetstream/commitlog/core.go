@@ -176,6 +176,9 @@ func (c *core) append(w *Writer, b *Batch) error {
 		b.first, b.end = c.end, c.end
 		return nil
 	}
+	if b.bytes == 0 { // other batches have appended all its records
+		return nil
+	}
 	if !c.admit(b) {
 		w.waiting = true
 		return ErrFull
@@ -185,6 +188,9 @@ func (c *core) append(w *Writer, b *Batch) error {
 	off, chain := o.used, c.chain
 	for i := range b.entries {
 		e := &b.entries[i]
+		if e.moved {
+			continue
+		}
 		n := e.size()
 		size := recordSize(n)
 		room := memory[off : off+size : off+size]
@@ -197,7 +203,7 @@ func (c *core) append(w *Writer, b *Batch) error {
 		off += size
 	}
 	o.used = off
-	o.count += len(b.entries)
+	o.count += len(b.entries) - b.moved
 	if len(b.directs) > 0 {
 		o.directs = append(o.directs, b.directs...)
 		o.direct += b.direct
@@ -206,7 +212,7 @@ func (c *core) append(w *Writer, b *Batch) error {
 	c.end = at(seg.number, base+int64(off))
 	c.recordEnd = c.end
 	b.first, b.end = b.entries[0].position, c.end
-	w.inOpen, w.activeUntil = true, c.stats.Batches+sharedBatches
+	w.inOpen = true
 	return nil
 }
 

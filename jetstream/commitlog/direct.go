@@ -14,7 +14,7 @@ import (
 //	Append ─▶ committer: the files, then the batch           all writers wait for the files
 //	WriteDirects: the files ─▶ Append ─▶ committer: the batch   only this writer waits
 //
-// The first way has two wake-ups less, so it suits a writer that has the log for itself. On both ways, a started log
+// The first way also works before Start, in a full log and without disk space. On both ways, a started log
 // writes and syncs the files of different owners in parallel.
 
 // ownedDirect is a Direct with the owner of its file.
@@ -23,23 +23,16 @@ type ownedDirect struct {
 	owner OwnerID
 }
 
-// sharedBatches is the number of batches for which an Append shows that its writer is active.
-const sharedBatches = 256
-
-// Shares reports whether the log is started and other writers have appended recently. Their records would wait for the Directs of
-// this writer.
-func (w *Writer) Shares() bool {
-	l := w.log
+// Started reports whether Start has been called.
+func (l *Log) Started() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.timer != nil && slices.ContainsFunc(l.core.writers, func(other *Writer) bool {
-		return other != w && l.core.stats.Batches < other.activeUntil
-	})
+	return l.timer != nil
 }
 
 // WriteDirects writes and syncs the Directs of the batches on another goroutine, and removes them from the batches. Then it calls done,
-// which must not block. Until then the caller may only ask the batches for their sizes. Without disk space the Directs stay, so the
-// committer repeats them after Append. Any other error stops the log.
+// which must not block. Until then the caller may only read the batches' records and sizes. Without disk space the Directs
+// stay, so the committer repeats them after Append. Any other error stops the log.
 //
 // A file has one user at a time. So an earlier call must be done, and the writer's earlier batches with Directs must be committed.
 // WriteDirects returns false, and does nothing, unless the log is running.

@@ -119,6 +119,9 @@ func (w *Writer) Append(b *Batch) error {
 		b.copyTo(room)
 		copying.Done()
 	}
+	if err == nil {
+		b.leaveOrigins()
+	}
 	return err
 }
 

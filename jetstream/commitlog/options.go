@@ -148,8 +148,6 @@ type Writer struct {
 	inOpen   bool // it has records in the collecting batch
 	inFlight bool // it has records in the batch that is being written
 	waiting  bool // its last Append returned ErrFull
-
-	activeUntil uint64 // number of batches of the log from which the writer counts as idle, see Shares
 }
 
 // event is a pending call of Events.

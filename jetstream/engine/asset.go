@@ -33,6 +33,7 @@ type StreamAsset struct {
 	leaving   int  // deleted consumers whose files still exist
 	space     streamSpace
 	direct    directChoice
+	load      streamLoad
 	group     *Group   // nil for a stream without replicas
 	growth    *growth  // nil unless it is becoming a group
 	unfiled   *unfiled // nil if its folder is durable
@@ -119,7 +120,8 @@ func (a *asset) AppendDirect(kind uint8, head []byte, d *store.Direct, n int) {
 	a.bytes += n
 	a.unmeasured += n
 	a.stream.space.logged += n
-	a.shard.writer.addDirect(a.owner.ID(), d, n)
+	a.stream.load.bytes += n
+	a.shard.writer.addDirect(a.stream, d, n)
 }
 
 // Append implements store.Log.
@@ -138,6 +140,7 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 	a.unmeasured += len(head) + len(body)
 	if a.stream != nil {
 		a.stream.space.logged += len(head) + len(body)
+		a.stream.load.bytes += len(head) + len(body)
 		a.stream.direct.logged(len(body))
 	}
 	if a.owner != nil {
@@ -162,6 +165,7 @@ func (st *StreamAsset) wrote(bytes int, retimed bool) {
 	st.bytes += bytes
 	st.unmeasured += bytes
 	st.space.logged += bytes
+	st.load.bytes += bytes
 }
 
 // End implements store.Log. A store calls it at the beginning of a checkpoint.
@@ -305,7 +309,7 @@ func (s *Shard) files(id ID, o *StreamOptions) store.Files {
 	e := s.engine
 	return store.Files{FS: e.fs, Dir: path.Join(streamDir(id), messagesDir), Compress: o.Compress, Keys: o.Keys,
 		Random: e.options.Random, FlushBytes: o.FlushBytes, DirectBytes: cmp.Or(o.DirectBytes, directLeast), CacheBytes: o.CacheBytes, Logf: e.options.Logf,
-		Foreground: e.options.Scheduler != nil, ReadFailed: func(err error) { s.damage.readFailed(id, err) }}
+		PieceBytes: e.pieceBytes, Foreground: e.options.Scheduler != nil, ReadFailed: func(err error) { s.damage.readFailed(id, err) }}
 }
 
 // consumerFiles returns the location of a consumer's files. Consumers without keys share it.

@@ -23,6 +23,9 @@ type directChoice struct {
 	run   int  // bytes of recent messages from directLeast on, less those of smaller ones
 	large Mark // of the newest large record
 
+	last   Mark // the newest record that refers to a direct write
+	leftTo Mark // the newest record of the stream or its consumers that others have overtaken
+
 	// A flood begins when floodChunks chunks of a stream arrive before the first of their messages is durable. An fsync of
 	// the stream's file then costs less than a second write.
 	first   Mark // of that message
@@ -66,7 +69,7 @@ func (a *asset) TakesDirect(size int) bool {
 	case c.run < directRun:
 		return false
 	}
-	return a.marked > s.writer.durable || (size >= directBulk && s.engine.options.Log.SyncInterval <= 0)
+	return a.marked > a.stream.Durable() || (size >= directBulk && s.engine.options.Log.SyncInterval <= 0)
 }
 
 // isLoneOnSlowDisk reports whether the disk is slow, and the previous large record of a stream is durable. A direct write would make
@@ -91,7 +94,7 @@ func (a *asset) Shares(size int) bool {
 	if s.writer.sealer != nil || s.failed != nil || s.engine.options.Log.SyncInterval > 0 { // a sealer would read a reference too early
 		return false
 	}
-	if c.first <= s.writer.durable {
+	if c.first <= a.stream.Durable() {
 		c.first = s.writer.mark + 1
 		c.arrived = 0
 	}
@@ -100,7 +103,7 @@ func (a *asset) Shares(size int) bool {
 	if c.arrived >= c.least {
 		c.flood = floodLength * c.least
 	}
-	return c.flood > 0 && a.marked > s.writer.durable && a.stream.mayWriteDirectly()
+	return c.flood > 0 && a.marked > a.stream.Durable() && a.stream.mayWriteDirectly()
 }
 
 // AppendShared is called by the store only. It logs the reference to a record in a shared chunk.
@@ -112,7 +115,7 @@ func (a *asset) AppendShared(kind uint8, reference []byte, size int, d *store.Di
 	if end != nil {
 		s.writer.sharing = append(s.writer.sharing, end)
 	}
-	s.writer.addDirect(a.owner.ID(), d, size)
+	s.writer.addDirect(a.stream, d, size)
 }
 
 // endSharing completes the shared chunks and their references, before the log gets them.

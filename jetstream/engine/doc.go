@@ -36,8 +36,9 @@
 // A shard has parts, each with its own state:
 //
 //	replicator      runs the groups, which see the shard only as a groupHost   replicator*.go, group*.go
-//	earlyWrites     has large messages written beside the log                  early.go
+//	earlyWrites     lets other streams overtake large messages                 early.go
 //	logPacer        tells the log who waits for a batch                        pace.go
+//	quietWatch      of the engine: floods are paced beside a quiet stream      pace.go
 //	folderMaker     makes the folders of new streams                           folder.go
 //	catalogSaver    writes the catalog's files                                 work.go
 //	memoryBalancer  keeps caches within their budgets                          memory.go
@@ -47,7 +48,8 @@
 //
 // # Invariants
 //
-//	I1 Durable(m) is told only when the log has committed every record up to m.
+//	I1 Durable(m) is told only when the log has committed every record up to m. The records of a stream and
+//	   its consumers keep their order in the log, and no record overtakes one of the catalog.
 //	I2 A stream's folder is made after its entry is durable in the log, and is durable
 //	   before the catalog's files have the entry. The folder is removed after the deletion
 //	   is committed. So a folder without an entry belongs to nobody, and an entry in the

@@ -36,7 +36,7 @@ func (e *earlySyncs) request(s *Shard) {
 
 // needed reports whether something waits for a sync that the interval would delay.
 func (e *earlySyncs) needed(s *Shard) bool {
-	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.writer.synced == s.writer.handed {
+	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || len(s.writer.flights) == 0 {
 		return false
 	}
 	return s.groups.marked > s.writer.synced || len(s.waiting)+len(s.removals)+len(e.waiters) > 0 || s.closing ||

@@ -23,6 +23,7 @@ type Engine struct {
 	shards  []*Shard
 
 	catalogOwner *commitlog.Owner
+	quiet        quietWatch
 
 	uncollected   atomic.Int64  // calls of collectGarbage since its last collection
 	collecting    atomic.Bool   // that collection runs

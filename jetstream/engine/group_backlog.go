@@ -10,6 +10,9 @@ package engine
 //
 // The first two limits are twice as high for short entries, which need two fsyncs and have fewer copies. Smaller messages
 // are CPU-bound, so a pause would be lost time. Larger ones need the deep queues to overlap.
+//
+// Uncommitted entries are also what the entry of another group finds ahead of it on a connection, in an inbox and on a disk. So while
+// a quiet stream is active, the first two limits hold for messages of any size.
 const (
 	middleLeast, middleMost = 8 << 10, 64 << 10 // mean size of the stream's messages
 
@@ -49,7 +52,7 @@ func (st *StreamAsset) middleSized() bool {
 // backlogged reports whether a leader has to wait. If so, it schedules watchBacklog.
 func (g *Group) backlogged() bool {
 	b := &g.backlog
-	if !g.stream.middleSized() || !g.exceedsBacklog() {
+	if !g.exceedsBacklog() {
 		b.until = 0
 		return false
 	}
@@ -67,6 +70,10 @@ func (g *Group) backlogged() bool {
 
 func (g *Group) exceedsBacklog() bool {
 	st := g.stream
+	middle := st.middleSized()
+	if !middle && (len(g.inFlight) < roundsMax || !g.host.paced()) {
+		return false
+	}
 	most := unwrittenMax
 	if len(st.consumers) > 0 {
 		most += st.cache
@@ -77,7 +84,7 @@ func (g *Group) exceedsBacklog() bool {
 		scale = 2
 	}
 	return len(g.open) >= scale*burstBytes || int64(b.uncommitted/(scale*uncommittedMax)) > b.quickest/commitTime ||
-		(st.busy && st.Messages.Footprint().Recent > most)
+		(middle && st.busy && st.Messages.Footprint().Recent > most)
 }
 
 // watchBacklog ends the wait of the application.

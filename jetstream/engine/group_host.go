@@ -63,6 +63,8 @@ type hostLog interface {
 	// proposeLazily proposes an entry whose record may wait for later ones, if all records before it may.
 	proposeLazily(replica *raft.Replica, piece []byte) (raft.Index, error)
 	syncedMark() Mark
+	// paced reports whether a quiet stream is active on the server.
+	paced() bool
 	// progress is Engine.Progress.
 	progress() uint64
 	// positions returns the end of the shard's records, and the position up to which the log is on disk.

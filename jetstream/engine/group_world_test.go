@@ -33,6 +33,8 @@ type cluster struct {
 	disk        func(*node) vfs.FS // instead of node.disk
 	direct      bool               // the replicas may log short entries
 	shortened   bool               // a leader has done so
+	startsLog   bool               // files of short entries are written beside the log
+	filesStall  bool               // these writes do not begin
 	unread      bool               // followers serve no messages
 
 	transfers  []*transfer
@@ -52,6 +54,7 @@ type node struct {
 	s        *Shard
 	actor    step.Actor
 	report   *Report
+	files    *logActors // nil without startsLog
 	inbox    []func(*raft.Shard)
 	cut      bool // from all other nodes
 	deaf     bool // its messages wait
@@ -124,8 +127,15 @@ func (n *node) open() {
 	}
 	o := c.options
 	o.Log.Identity = uint64(n.id)
+	if c.startsLog {
+		n.files = &logActors{now: &c.now}
+		o.Scheduler = n.files
+	}
 	e, report, err := Open(fsys, o)
 	must(c.t, err)
+	if c.startsLog {
+		e.log.Start()
+	}
 	for _, r := range report.Stores {
 		if c.direct && len(r.Quarantined) > 0 {
 			c.t.Fatalf("node %d does not know %v", n.id, r.Quarantined)
@@ -169,6 +179,7 @@ func (n *node) crash(survive float64) {
 
 func (n *node) close() {
 	n.c.t.Helper()
+	n.files.writeFiles()
 	must(n.c.t, n.e.Close())
 	n.e = nil
 	n.c.connect()
@@ -262,7 +273,7 @@ func (n *node) turnDisk() bool {
 	if n.c.r.IntN(2) == 0 && n.e.log.Step() {
 		return true
 	}
-	return n.e.turn()
+	return n.e.turn() || (!n.c.filesStall && n.files.writeFiles())
 }
 
 // run lets time pass.

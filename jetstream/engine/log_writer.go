@@ -35,6 +35,8 @@ type logWriter struct {
 	flights []flight // taken by the log and not on disk, oldest first
 	landed  int      // number of committed batches in flights
 
+	logged, committed int64 // bytes of the records up to handed, and up to durable
+
 	refused bool // the log is full; Room will follow
 	relief  bool // an urgent batch was taken; wait until the log has shrunk
 	stopped bool // the shard has failed
@@ -42,8 +44,10 @@ type logWriter struct {
 
 // flight is a batch that the log has taken.
 type flight struct {
-	end  commitlog.Position
-	mark Mark
+	end       commitlog.Position
+	mark      Mark
+	overtaken Mark // see earlyWrites
+	logged    int64
 }
 
 const (
@@ -115,8 +119,19 @@ func (w *logWriter) batch() *commitlog.Batch {
 }
 
 // addDirect makes the newest record depend on n bytes that go directly to the file of a block.
-func (w *logWriter) addDirect(owner commitlog.OwnerID, d *store.Direct, n int) {
-	w.batches[len(w.batches)-1].AddDirectOf(owner, d, n)
+func (w *logWriter) addDirect(st *StreamAsset, d *store.Direct, n int) {
+	w.batches[len(w.batches)-1].AddDirectOf(st.owner.ID(), d, n)
+	st.direct.last = w.mark
+}
+
+// find returns the batch and the index of a record after handed.
+func (w *logWriter) find(m Mark) (*commitlog.Batch, int) {
+	batches := w.batches
+	i := int(m - w.handed - 1)
+	for ; i >= batches[0].Len(); batches = batches[1:] {
+		i -= batches[0].Len()
+	}
+	return batches[0], i
 }
 
 // drop ends an owner of records in the log.
@@ -128,15 +143,22 @@ func (w *logWriter) drop(o *commitlog.Owner) {
 }
 
 // unhanded returns the size of the records that the log has not taken.
-func (w *logWriter) unhanded() (n int) {
-	for _, b := range w.batches {
+func (w *logWriter) unhanded() int { return bytesOf(w.batches) }
+
+// load is unhanded without the batches whose files are being written.
+func (w *logWriter) load() int {
+	if w.early.writing {
+		return bytesOf(w.batches[w.early.sealed:])
+	}
+	return w.unhanded()
+}
+
+func bytesOf(batches []*commitlog.Batch) (n int) {
+	for _, b := range batches {
 		n += b.Bytes()
 	}
 	return n
 }
-
-// load is unhanded without the batches whose files are being written.
-func (w *logWriter) load() int { return w.unhanded() - w.early.writing }
 
 // full reports whether the log takes only urgent batches.
 func (w *logWriter) full() bool { return w.refused || w.relief }
@@ -155,11 +177,12 @@ func (w *logWriter) resume(room bool) {
 func (w *logWriter) taken() {
 	b := w.batches[0]
 	w.relief = w.relief || b.Urgent
-	w.end = b.End()
+	w.end = max(w.end, b.End())
 	w.pace.taken(b, w.handed+1)
 	w.handed += Mark(b.Len())
+	w.logged += int64(b.RecordBytes())
 	w.early.taken(b.HasDirects(), w.handed)
-	w.fly(flight{w.end, w.handed})
+	w.fly()
 	b.Reset()
 	if len(w.spare) < sparesMax {
 		w.spare = append(w.spare, b)
@@ -169,7 +192,8 @@ func (w *logWriter) taken() {
 
 // fly records that the log has taken a batch. Batches that end in one block of the log are synced
 // together, so they share an entry. Otherwise many small ones would soon reach flightsMax.
-func (w *logWriter) fly(f flight) {
+func (w *logWriter) fly() {
+	f := flight{w.end, w.handed, w.early.overtaken, w.logged}
 	n := len(w.flights)
 	if n > 0 && (w.flights[n-1].end-1)/vfs.BlockSize == (f.end-1)/vfs.BlockSize {
 		w.flights[n-1] = f
@@ -182,9 +206,10 @@ func (w *logWriter) fly(f flight) {
 // confirm updates durable and synced from the log, and reports which of them has advanced.
 func (w *logWriter) confirm() (committed, synced bool) {
 	committedTo, syncedTo := w.log.Committed(), w.log.Synced()
-	before, n := w.durable, 0
+	before, overtaken, n := w.durable, w.early.committed, 0
 	for ; w.landed < len(w.flights) && w.flights[w.landed].end <= committedTo; w.landed++ {
-		w.durable = w.flights[w.landed].mark
+		f := &w.flights[w.landed]
+		w.durable, w.early.committed, w.committed = f.mark, f.overtaken, f.logged
 	}
 	for ; n < w.landed && w.flights[n].end <= syncedTo; n++ {
 		w.synced = w.flights[n].mark
@@ -194,7 +219,7 @@ func (w *logWriter) confirm() (committed, synced bool) {
 		w.landed -= n
 		w.safe.Store(uint64(w.synced))
 	}
-	return w.durable > before, n > 0
+	return w.durable > before || w.early.committed > overtaken, n > 0
 }
 
 // confirmable reports whether the log has committed records that confirm has not seen. No event

@@ -216,7 +216,7 @@ func ChunksPileUp(s *Shard) bool {
 // the shard. Without jobs, waiting would not help, except for the chunks that the log writes.
 func (m *memoryBalancer) overBudget() bool {
 	s := m.shard
-	writes := s.running > 0 || (s.engine.options.Budget.Hard() && (s.writer.durable < s.writer.handed || s.writer.early.writing > 0))
+	writes := s.running > 0 || (s.engine.options.Budget.Hard() && (s.writer.durable < s.writer.handed || s.writer.early.writing))
 	return writes && m.level > 0 && m.recent > m.allowance()*3/2
 }
 

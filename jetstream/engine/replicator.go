@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/raft"
 )
@@ -30,6 +29,7 @@ type replicator struct {
 
 	dirty, spare    []*Group   // groups with work for the next advance
 	unplaced        []unplaced // records that the log has not taken, oldest first
+	ahead           []placed   // records that have overtaken others and are not on disk, oldest first
 	marked          Mark       // of the newest record of a group
 	overdraft       int64      // bytes of records since the log is full
 	urgent          Mark       // of the newest record that may go to a full log
@@ -45,6 +45,11 @@ type replicator struct {
 type unplaced struct {
 	group *Group
 	mark  Mark
+}
+
+type placed struct {
+	unplaced
+	at commitlog.Position
 }
 
 // Replicate makes the shard run groups, and starts those that the opening has found. It is called once,
@@ -89,12 +94,13 @@ func (r *replicator) receive(now int64) {
 	}
 	r.advance(now)
 	r.Raft.Synced(raft.Mark(s.writer.synced))
+	r.confirmAhead()
 	r.Raft.SetFull(r.full())
 	r.leaveFullLog(now)
 	if r.Receive != nil && !s.closing {
 		before := s.writer.mark
 		r.Receive()
-		if before == s.writer.handed { // the disk then works while older entries are applied
+		if before == s.writer.handed || s.writer.early.waits { // the disk then works while older entries are applied
 			s.flush()
 		}
 	}
@@ -148,20 +154,31 @@ func (r *replicator) due() bool {
 	return slices.ContainsFunc(r.dirty, (*Group).due)
 }
 
-// place records the positions of the groups' records in a batch that the log has just taken. handed is
-// the mark before that batch.
-func (r *replicator) place(b *commitlog.Batch, handed Mark) {
+// place records the positions of the groups' records that the log has just taken. ahead means that they have overtaken others.
+func (r *replicator) place(ahead bool) {
+	r.unplaced = slices.DeleteFunc(r.unplaced, func(u unplaced) bool {
+		b, i := r.shard.writer.find(u.mark)
+		at := b.Position(i)
+		if at == 0 {
+			return false
+		}
+		u.group.journal.positions = append(u.group.journal.positions, at)
+		if ahead {
+			r.ahead = append(r.ahead, placed{u, at})
+		}
+		return true
+	})
+}
+
+// confirmAhead tells replicas of their records that are on disk before earlier records of the shard.
+func (r *replicator) confirmAhead() {
 	n := 0
-	for ; n < len(r.unplaced) && r.unplaced[n].mark <= handed+Mark(b.Len()); n++ {
-		u := r.unplaced[n]
-		u.group.journal.positions = append(u.group.journal.positions, b.Position(int(u.mark-handed-1)))
+	for ; n < len(r.ahead) && r.ahead[n].at < r.shard.engine.log.Synced(); n++ {
+		if replica := r.ahead[n].group.raft; replica != nil {
+			replica.Synced(raft.Mark(r.ahead[n].mark))
+		}
 	}
-	if b.Urgent {
-		r.overdraft += vfs.BlockSize // its padding
-	}
-	rest := copy(r.unplaced, r.unplaced[n:])
-	clear(r.unplaced[rest:])
-	r.unplaced = r.unplaced[:rest]
+	r.ahead = slices.Delete(r.ahead, 0, n)
 }
 
 // A full log stops the leaders of a server, but its followers go on for a while. Otherwise two full

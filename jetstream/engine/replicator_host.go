@@ -55,7 +55,7 @@ func (h shardHost) appendRecord(g *Group, kind commitlog.Kind, head, body []byte
 	r := &h.s.groups
 	s.writer.add(g.stream.owner, kind, head, body)
 	for _, d := range directs {
-		s.writer.addDirect(g.stream.owner.ID(), d.chunk, d.bytes)
+		s.writer.addDirect(g.stream, d.chunk, d.bytes)
 	}
 	g.stream.marked, r.marked = s.writer.mark, s.writer.mark
 	r.countRecord(size)
@@ -73,6 +73,8 @@ func (h shardHost) takesShortEntries() bool {
 func (h shardHost) isLoneOnSlowDisk(previous *Mark) bool {
 	return h.s.writer.isLoneOnSlowDisk(previous)
 }
+
+func (h shardHost) paced() bool { return h.s.engine.quiet.active() }
 
 func (h shardHost) latency() time.Duration { return h.s.engine.log.Latency() }
 

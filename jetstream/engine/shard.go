@@ -7,6 +7,7 @@ import (
 	"peregrine/internal/base/invariant"
 	"peregrine/internal/base/memory"
 	"peregrine/internal/base/park"
+	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/internal/base/clock"
 )
@@ -25,7 +26,7 @@ type App interface {
 	// Failed it is still called, so that requests are answered; records are then
 	// only counted, and Durable does not change.
 	Turn(now int64) (more bool)
-	// Durable reports that Shard.Durable has increased to m.
+	// Durable reports that Shard.Durable has increased to m, or that StreamAsset.Durable has increased.
 	Durable(m Mark)
 	// Expired reports that messages of a stream have just been removed because of
 	// their age or TTL. Changes that the application makes now are in the same log
@@ -123,7 +124,7 @@ func newShard(e *Engine, index int) *Shard {
 	s := &Shard{engine: e, index: index, bell: park.NewBell(), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
 	s.groups.shard, s.reclaimer.shard, s.scrubs.shard, s.forgets.shard = s, s, s, s
 	s.folders.shard, s.saver.shard, s.memory.shard = s, s, s
-	s.writer.early.written = func() { s.Do(func(*Shard) { s.writer.early.writing = 0 }) }
+	s.writer.early.written = func() { s.Do(func(*Shard) { s.writer.early.writing = false }) }
 	s.damage = damageWatch{shard: s, reported: map[string]int64{}}
 	s.memory.streams.Attach(e.options.Budget.Pool(memory.Streams))
 	s.memory.active.Attach(e.options.Budget.Pool(memory.ReadCaches))
@@ -324,6 +325,7 @@ func (s *Shard) flush() {
 	w.endSharing()
 	for len(w.batches) > 0 && s.failed == nil {
 		if w.early.waits = w.awaitsFiles(s.closing, s.blocked); w.early.waits {
+			s.overtake()
 			return
 		}
 		b := w.batches[0]
@@ -348,7 +350,10 @@ func (s *Shard) flush() {
 			return
 		}
 		if len(s.groups.unplaced) > 0 {
-			s.groups.place(b, w.handed)
+			s.groups.place(false)
+			if b.Urgent {
+				s.groups.overdraft += vfs.BlockSize // its padding
+			}
 		}
 		s.wrote(b.Bytes())
 		w.taken()
@@ -382,6 +387,7 @@ func (s *Shard) settle(now int64) {
 		}
 		if a.stream != nil {
 			a.stream.active = true
+			s.engine.quiet.note(a.stream, now)
 			s.schedule(a.stream, now)
 			a.stream.changed()
 		}
@@ -395,6 +401,7 @@ func (s *Shard) settle(now int64) {
 		}
 	}
 	s.touched = s.touched[:0]
+	s.engine.quiet.expire(now)
 	s.unsynced.seal(s.writer.mark)
 }
 

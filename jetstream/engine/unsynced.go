@@ -42,7 +42,7 @@ func (l *unsyncedList) confirm(durable Mark) {
 func (l *unsyncedList) hide(durable Mark) {
 	l.confirm(durable)
 	for _, e := range slices.Backward(*l) {
-		if st := e.stream; !st.removed && st.group == nil && st.marked > durable {
+		if st := e.stream; !st.removed && st.group == nil && st.marked > durable && (e.mark == 0 || e.mark > st.Durable()) {
 			st.Messages.HideUnsynced(e.first)
 		}
 	}

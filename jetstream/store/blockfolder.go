@@ -1,11 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path"
+	"slices"
 	"sync/atomic"
 
 	"peregrine/internal/vfs"
@@ -31,7 +34,7 @@ func (b *block) key() format.File { return format.File{Block: b.id, Generation: 
 
 // blockFolder is the blockSource on the local disk. It also creates and removes the files. Any goroutine may use it.
 type blockFolder struct {
-	files  *Files                       // only FS, Dir and ReadFailed, which never change
+	files  *Files                       // only FS, Dir, PieceBytes and ReadFailed, which never change
 	failed *atomic.Pointer[failedSync]  // holds the first one, or nil
 	wiped  *atomic.Pointer[format.File] // the last file whose overwriting has begun, or nil
 }
@@ -55,6 +58,26 @@ func (f blockFolder) open(file format.File, flag vfs.Flag) (blockReader, error) 
 // create opens a file for aligned writes. The name of a new file is durable after a sync of the folder.
 func (f blockFolder) create(file format.File) (vfs.File, error) {
 	return f.files.FS.Open(f.path(file), vfs.Write|vfs.Create|vfs.Direct)
+}
+
+// write writes chunks to a file from create. It syncs each whole piece, because the next sync of any other file would
+// otherwise have to flush that piece from the disk's cache.
+func (f blockFolder) write(file format.File, opened vfs.File, b []byte, off int64) error {
+	piece := 0
+	if f.files.PieceBytes != nil {
+		piece = f.files.PieceBytes()
+	}
+	for part := range slices.Chunk(b, cmp.Or(piece, math.MaxInt)) {
+		_, err := opened.WriteAt(part, off)
+		if err == nil && len(part) == piece {
+			err = f.sync(file, opened)
+		}
+		if err != nil {
+			return err
+		}
+		off += int64(len(part))
+	}
+	return nil
 }
 
 // sync syncs a file from create. The log and a job may both write to it, and a failed sync of one may lose the pages of both.

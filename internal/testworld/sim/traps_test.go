@@ -31,7 +31,8 @@ var trapEdits = []edit{
 	{"raft/checkpoint.go", "r.checkpoint == r.tail.applied &&", "(r.checkpoint == r.tail.applied || trap(3)) &&"},
 	{"raft/assertions.go", "r.checkpoint > r.commit {", "r.checkpoint > r.commit && !trap(3) {"},
 
-	{"raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
+	{"raft/library.go", "r.held[0].mark <= max(r.shard.synced, r.synced) {",
+		"(r.held[0].mark <= max(r.shard.synced, r.synced) || trap(4)) {"},
 
 	{"jetstream/engine/replicator_open.go", "case o.Memory:",
 		"case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},

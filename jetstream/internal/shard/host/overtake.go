@@ -70,9 +70,9 @@ func paced(st *Stream) bool {
 	return st.grouped && st.shard.busy() && st.Leads() && st.leader.ConsumerLags()
 }
 
-// holdsPublishes reports whether publishes have to wait for a commit.
+// holdsPublishes reports whether publishes have to wait for a commit, or for the disk.
 func holdsPublishes(st *Stream) bool {
-	return paced(st) && st.replica.Uncommitted() >= pacedRecords
+	return (st.asset != nil && st.asset.Backlogged()) || (paced(st) && st.replica.Uncommitted() >= pacedRecords)
 }
 
 // queueIsLong reports whether tasks may overtake in the stream's backlog.

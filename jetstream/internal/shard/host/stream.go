@@ -102,6 +102,7 @@ func (st *Stream) Attach(asset *engine.StreamAsset) {
 	st.journal = replica.NewJournal(s.config.Engine, asset, st.handle.Config(), s.output.Local())
 	st.journal.AlignCompression(st.handle.Config()) // the store may have been opened with an older entry
 	st.BeginEpoch(st.journal.Barrier())
+	st.out.SetSafe(func() output.Mark { return output.Mark(asset.Durable()) })
 }
 
 // lead starts the leader of an attached stream.

@@ -36,6 +36,8 @@ type Shard struct {
 
 	// While these are set, the log syncs nothing, no message is read from disk, and the loops deliver nothing.
 	HoldSyncs, HoldReads, HoldLoops bool
+	// While HoldFiles is set, no large message is written to its file.
+	HoldFiles bool
 	// Meta, if set, hears of consumers.
 	Meta leader.Meta
 	// Last is the newest message for each subject.
@@ -112,6 +114,7 @@ func (s *Shard) open() (stored []*replica.Stored) {
 
 func (s *Shard) close() {
 	s.HoldSyncs = false
+	s.HoldFiles = false
 	s.check(s.Config.Engine.Close())
 	s.actors = nil
 	s.funcs = nil
@@ -203,7 +206,7 @@ func (s *Shard) Step() (worked bool) {
 }
 
 func (s *Shard) due(a step.Actor) int64 {
-	if s.HoldSyncs && a.Name == "log committer" {
+	if (s.HoldSyncs && a.Name == "log committer") || (s.HoldFiles && a.Name == "log file writer") {
 		return step.Never
 	}
 	return a.Due()

@@ -1,6 +1,9 @@
 package output
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // A Mark is a position in a Log.
 type Mark uint64
@@ -29,12 +32,19 @@ type SharedLog interface {
 	Confirmed() Round
 }
 
+// overtakingLog is a Log in which the records of one queue can become safe before earlier ones of others, see Queue.SetSafe.
+type overtakingLog interface {
+	// Overtakes reports whether that is likely at present. Queues then share no batches.
+	Overtakes() bool
+}
+
 // Barrier holds the batches that wait for one log, oldest first.
 type Barrier struct {
 	set    *Set
 	log    Log
 	shared SharedLog // log, if it is one
-	open   *batch    // collects the output of this turn; may be nil
+	open   []*batch  // collect the output of this turn: one for all queues, or one for each
+	apart  bool      // each queue has its own batch in this turn
 	held   []*batch
 	timed  []Publishes // handled publishes whose latency is still being measured
 	bytes  int64       // size of held
@@ -61,10 +71,9 @@ func (s *Set) NewBarrier(log Log) *Barrier {
 
 // Close drops the held output and all later output of the barrier's queues, with their functions.
 func (l *Barrier) Close() {
-	for _, b := range l.held {
-		l.drop(b)
+	for _, b := range append(l.held, l.open...) {
+		l.dropped = append(l.dropped, b.owed...)
 	}
-	l.drop(l.open)
 	l.set.held.Add(-l.bytes)
 	l.timed = nil
 	l.closed, l.open, l.held, l.bytes = true, nil, nil, 0
@@ -99,14 +108,35 @@ func (l *Barrier) Fail() {
 	l.gaps++
 }
 
-func (l *Barrier) openBatch() *batch {
-	if l.open == nil {
+// openOf returns the batch of this turn that has output of q, or nil.
+func (l *Barrier) openOf(q *Queue) *batch {
+	if later := l.opened - q.last; later < uint64(len(l.open)) {
+		return l.open[len(l.open)-1-int(later)]
+	}
+	return nil
+}
+
+// openBatch returns the batch for the output of q in this turn.
+func (l *Barrier) openBatch(q *Queue) *batch {
+	if len(l.open) == 0 {
+		log, ok := l.log.(overtakingLog)
+		l.apart = ok && log.Overtakes()
+	} else if !l.apart {
+		q.last = l.opened
+	}
+	b := l.openOf(q)
+	if b == nil {
 		l.opened++
-		l.open = l.set.newBatch()
-		l.open.number = l.opened
+		b = l.set.newBatch()
+		b.number = l.opened
+		if l.apart {
+			b.safe, b.follows = q.safe, q.last
+		}
+		q.last = b.number
+		l.open = append(l.open, b)
 		l.activate()
 	}
-	return l.open
+	return b
 }
 
 func (l *Barrier) activate() {
@@ -115,19 +145,26 @@ func (l *Barrier) activate() {
 	}
 }
 
-// seal ends the batch of this turn.
+// seal ends the batches of this turn.
 func (l *Barrier) seal() {
-	b, mark, before := l.open, l.log.Mark(), l.sealed
-	l.open = nil
+	mark := l.log.Mark()
+	for _, b := range l.open {
+		l.hold(b, mark)
+	}
+	l.open = slices.Delete(l.open, 0, len(l.open))
 	l.sealed = mark
 	if mark > l.log.Safe() {
 		l.callers += l.turnCallers
 	}
 	l.turnCallers = 0
+}
+
+// hold makes a batch of this turn wait. mark is the log's newest one.
+func (l *Barrier) hold(b *batch, mark Mark) {
 	switch {
-	case b == nil, l.closed:
+	case l.closed:
 		return
-	case l.failed && b.wholeTurn && mark != before:
+	case l.failed && b.wholeTurn && mark != l.sealed:
 		l.gaps++
 		return
 	case l.failed:
@@ -144,29 +181,38 @@ func (l *Barrier) seal() {
 	l.set.held.Add(b.bytes)
 }
 
-// Release sends batches in order, up to the first one that still has to wait. The owner of the log calls
-// it when the log has advanced.
+// Release sends the batches that need not wait any longer. The owner of the log calls it when the log has advanced.
 func (l *Barrier) Release() {
-	n := 0
 	safe := l.log.Safe()
-	for ; n < len(l.held) && l.held[n].need <= safe && l.confirmed(l.held[n].round); n++ {
-		l.bytes -= l.held[n].bytes
-		l.set.held.Add(-l.held[n].bytes)
-		l.set.send(l.held[n])
+	kept := 0
+	for _, b := range l.held {
+		if (kept == 0 && b.need <= safe && l.confirmed(b.round)) || b.overtakes(l.held[:kept]) {
+			l.bytes -= b.bytes
+			l.set.held.Add(-b.bytes)
+			l.set.send(b)
+		} else {
+			l.held[kept] = b
+			kept++
+		}
 	}
-	l.held = slices.Delete(l.held, 0, n)
+	l.held = slices.Delete(l.held, kept, len(l.held))
 	l.releaseTiming(safe)
-	switch {
-	case len(l.held) > 0:
+	l.left = l.opened - uint64(len(l.open))
+	if kept > 0 {
 		l.left = l.held[0].number - 1
-	case l.open != nil:
-		l.left = l.open.number - 1
-	default:
-		l.left = l.opened
 	}
+}
+
+// overtakes reports whether the batch may leave before earlier ones that still wait.
+func (b *batch) overtakes(earlier []*batch) bool {
+	if b.safe == nil || b.need > b.safe() {
+		return false
+	}
+	_, waits := slices.BinarySearchFunc(earlier, b.follows, func(e *batch, number uint64) int { return cmp.Compare(e.number, number) })
+	return !waits
 }
 
 func (l *Barrier) confirmed(r Round) bool { return r == 0 || r <= l.shared.Confirmed() }
 
 // empty reports whether the barrier holds no output.
-func (l *Barrier) empty() bool { return l.open == nil && len(l.held) == 0 }
+func (l *Barrier) empty() bool { return len(l.open) == 0 && len(l.held) == 0 }

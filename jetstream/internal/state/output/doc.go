@@ -19,13 +19,14 @@
 //
 // Each batch has a fixed cost for its loop, so queues share batches: a turn that answers a thousand streams still sends one
 // batch to each loop. Only queues of the same log share a held batch. A log that does not advance therefore never delays
-// the output of streams that use another log.
+// the output of streams that use another log. While a log lets some streams overtake others, each queue has batches of its own.
 //
 // On a server with many loops, the loops themselves format the messages of Queue.AddLater and wake each other.
 //
 // # Invariants
 //
-//	I1 A message queued with Add is sent only after all records that were in its log at the end of the turn are safe.
+//	I1 A message queued with Add is sent only after all records that were in its log at the end of the turn are safe. With
+//	   Queue.SetSafe, only the records that the queue depends on count, also in I2.
 //	I2 A message queued with AddAfter or AddLater is sent only after its mark is safe.
 //	I3 The messages of one queue are sent to any one loop in the order in which they were added.
 //	I4 No queue waits for a log other than its own.

@@ -8,10 +8,10 @@ type Waiter struct {
 
 // Owe notes that the newest message of the queue is for a waiter, see Unanswered.
 func (q *Queue) Owe(w Waiter) {
-	if q.barrier == nil || q.barrier.open == nil || q.barrier.open.number != q.last {
+	if q.barrier == nil {
 		return
 	}
-	if b := q.barrier.open; len(b.owed) == 0 || b.owed[len(b.owed)-1] != w {
+	if b := q.barrier.openOf(q); b != nil && (len(b.owed) == 0 || b.owed[len(b.owed)-1] != w) {
 		b.owed = append(b.owed, w)
 	}
 }
@@ -24,11 +24,4 @@ func (q *Queue) Unanswered() []Waiter {
 	}
 	q.barrier.Close() // for messages since the first Close
 	return q.barrier.dropped
-}
-
-// drop records the waiters of a batch that will never be sent. b may be nil.
-func (l *Barrier) drop(b *batch) {
-	if b != nil {
-		l.dropped = append(l.dropped, b.owed...)
-	}
 }

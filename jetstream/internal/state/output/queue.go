@@ -7,11 +7,16 @@ type Queue struct {
 	set     *Set
 	barrier *Barrier // nil if the stream has no log
 	last    uint64   // number of the newest batch of the barrier with output of this queue
+	safe    func() Mark
 }
 
 // Queue returns an empty queue whose output waits behind barrier. With a nil barrier, output leaves at the
 // end of the turn.
 func (s *Set) Queue(barrier *Barrier) Queue { return Queue{set: s, barrier: barrier} }
+
+// SetSafe lets the queue's output overtake that of other queues. safe returns the mark up to which the records that the output depends on
+// are safe. The barrier's log must not be a SharedLog.
+func (q *Queue) SetSafe(safe func() Mark) { q.safe = safe }
 
 // Add adds a message for a loop. The message waits for all changes up to the end of this turn.
 func (q *Queue) Add(loop int, m *port.Outgoing) { q.set.add(q.batch(), loop, m) }
@@ -60,8 +65,7 @@ func (q *Queue) batchAfter(mark Mark) *batch {
 	if l == nil || (q.last <= l.left && mark <= l.log.Safe() && !l.closed) {
 		return q.set.readyBatch()
 	}
-	b := l.openBatch()
-	q.last = b.number
+	b := l.openBatch(q)
 	if mark == WholeTurn {
 		b.wholeTurn = true
 	} else {
@@ -103,9 +107,8 @@ func (q *Queue) batch() *batch {
 	if q.barrier == nil {
 		return q.set.readyBatch()
 	}
-	b := q.barrier.openBatch()
+	b := q.barrier.openBatch(q)
 	b.wholeTurn = true
 	b.answers = true
-	q.last = b.number
 	return b
 }

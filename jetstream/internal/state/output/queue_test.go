@@ -183,3 +183,49 @@ func TestFailedLaneDropsTheOutputBehindAGap(t *testing.T) {
 	c.set.Seal()
 	c.expect("refusal")
 }
+
+type testOvertakingLog struct {
+	testLog
+	overtakes bool
+}
+
+func (l *testOvertakingLog) Overtakes() bool { return l.overtakes }
+
+// I1, I3: a queue overtakes others when its own records are safe, but never its own output in a shared batch.
+func TestQueueOvertakesOthers(t *testing.T) {
+	c := newTestCore(t)
+	log := &testOvertakingLog{}
+	barrier := c.set.NewBarrier(log)
+	flood, a, b, plain := c.set.Queue(barrier), c.set.Queue(barrier), c.set.Queue(barrier), c.set.Queue(barrier)
+	var ahead Mark
+	flood.SetSafe(log.Safe)
+	a.SetSafe(func() Mark { return ahead })
+	b.SetSafe(func() Mark { return ahead })
+	flood.Add(0, to("flood.1"))
+	b.Add(0, to("b.1"))
+	log.mark = 1
+	c.set.Seal()
+	log.overtakes = true
+	for _, turn := range []string{"2", "3"} {
+		a.Add(0, to("a."+turn))
+		flood.Add(0, to("flood."+turn))
+		b.Add(0, to("b."+turn))
+		plain.Add(0, to("plain."+turn))
+		a.AddAfter(0, 0, to("a.delivery"))
+		log.mark++
+		c.set.Seal()
+	}
+	c.expect("")
+	ahead = 2
+	barrier.Release()
+	c.expect("a.2 a.delivery")
+	ahead, log.safe = 3, 1
+	barrier.Release()
+	c.expect("flood.1 b.1 b.2 a.3 a.delivery b.3")
+	log.safe = 3
+	barrier.Release()
+	c.expect("flood.2 plain.2 flood.3 plain.3")
+	if !a.Idle() || barrier.Held() != 0 {
+		t.Errorf("%d bytes are still held", barrier.Held())
+	}
+}

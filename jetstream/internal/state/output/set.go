@@ -40,6 +40,9 @@ type batch struct {
 	loops     []loopBatch // those with messages, in the order of their numbers
 	calls     []func()    // run after the messages were sent
 	owed      []Waiter    // the waiters that have an answer in this batch
+
+	safe    func() Mark // of its only queue, see Queue.SetSafe; nil: the batch overtakes none
+	follows uint64      // with safe: the number of the queue's previous batch
 }
 
 // loopBatch is the part of a batch for one loop.
@@ -113,7 +116,7 @@ func (s *Set) Seal() {
 		l.Release()
 	}
 	s.active = slices.DeleteFunc(s.active, func(l *Barrier) bool {
-		l.active = l.failed || l.open != nil
+		l.active = l.failed || len(l.open) > 0
 		return !l.active
 	})
 	s.sealTiming()

@@ -19,6 +19,9 @@ func (l Log) Mark() output.Mark { return output.Mark(l.Shard.Mark()) }
 // Safe implements output.Log.
 func (l Log) Safe() output.Mark { return output.Mark(l.Shard.Durable()) }
 
+// Overtakes tells the barrier whether streams should have batches of their own.
+func (l Log) Overtakes() bool { return l.Shard.Overtakes() }
+
 // Journal is the journal of an unreplicated stream. The records of a file-backed stream go to the commit log of its shard.
 // An in-memory stream has no log. Journal implements leader.Journal, which describes the methods.
 type Journal struct {
