@@ -14,6 +14,7 @@ import (
 	"peregrine/internal/assembly"
 	"peregrine/internal/base/logging"
 	"peregrine/internal/base/machine"
+	"peregrine/internal/base/machine/cpus"
 	"peregrine/internal/config"
 	"peregrine/internal/monitor"
 	"peregrine/server"
@@ -59,6 +60,7 @@ func serve(s *settings, stderr io.Writer) int {
 	trapSignals(signals)
 	defer p.guardStop()()
 	reserveProcessors(p.server.Options())
+	cpus.Isolate()
 	shareThreads(options.Engine, p.server.Options())
 	if err := p.start(signals); err != nil {
 		if p.pidFile != nil {

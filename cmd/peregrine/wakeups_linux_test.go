@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"peregrine/internal/base/machine/cpus"
 )
 
@@ -66,6 +68,36 @@ func TestTunedServerPublishesWithoutWakeUps(t *testing.T) {
 		}
 	}
 	stopCleanly(t, c)
+}
+
+func TestOnlyThePinnedLoopMayUseItsCPU(t *testing.T) {
+	allowed, err := cpus.Allowed()
+	if err != nil || len(allowed) < 2 {
+		t.Skip("needs two CPUs: ", err)
+	}
+	for _, engine := range []string{"epoll", "gnet"} {
+		c := startChild(t, "-js", "-sd", t.TempDir(), "--engine", engine, "--pin-cpus", strconv.Itoa(allowed[0]))
+		c.waitLog(`Server is ready\n`)
+		polls := time.Tick(10 * time.Millisecond)
+		for end := time.Now().Add(patience); threadsOn(c.cmd.Process.Pid, allowed[0]) != 1; <-polls {
+			if time.Now().After(end) {
+				t.Fatalf("with %s, %d threads may use the CPU", engine, threadsOn(c.cmd.Process.Pid, allowed[0]))
+			}
+		}
+		stopCleanly(t, c)
+	}
+}
+
+func threadsOn(pid, cpu int) (n int) {
+	threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	for _, thread := range threads {
+		var set unix.CPUSet
+		id, _ := strconv.Atoi(thread.Name())
+		if unix.SchedGetaffinity(id, &set) == nil && set.IsSet(cpu) {
+			n++
+		}
+	}
+	return n
 }
 
 // A polling loop and a polling shard would leave no processor for new connections and file jobs.

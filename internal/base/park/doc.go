@@ -33,7 +33,7 @@
 //	    delays no garbage collection.
 //	I6  Holds delay Go's timers and network deadlines by at most 18 ms, like a goroutine that computes. Package poller
 //	    has the argument.
-//	I7  A pinned part takes its CPU with it to another thread, and no other thread stays pinned.
+//	I7  A pinned part takes its CPU with it to another thread, and no other thread stays on that CPU (package cpus).
 //
 // # Sources
 //

@@ -3,6 +3,7 @@ package park
 import (
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -63,7 +64,8 @@ func serveUntil(t *testing.T, host, guest *Bell, done func() bool) {
 	}
 }
 
-func pinnedThreads(t *testing.T) (n int) {
+// threadsOn counts the threads that may run on a CPU.
+func threadsOn(t *testing.T, cpu int) (n int) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		t.Error(err)
@@ -71,7 +73,7 @@ func pinnedThreads(t *testing.T) (n int) {
 	for _, thread := range threads {
 		var set unix.CPUSet
 		id, _ := strconv.Atoi(thread.Name())
-		if unix.SchedGetaffinity(id, &set) == nil && set.Count() == 1 {
+		if unix.SchedGetaffinity(id, &set) == nil && set.IsSet(cpu) {
 			n++
 		}
 	}
@@ -93,7 +95,7 @@ func TestAChainOfPartsRunsOnThePinnedThread(t *testing.T) {
 	host.Run(func() { serveUntil(t, host, first, func() bool { return inRow.Load() >= 20 }) })
 }
 
-// I2, I7: the guest blocks until its host has run again. The host then has its CPU, and no other thread is pinned.
+// I2, I7: the guest blocks until its host has run again. The host then has its CPU, and no other thread has it.
 func TestABlockedGuestDoesNotStopItsHost(t *testing.T) {
 	warnings := map[string]func(*Bell){"none": func(*Bell) {}, "Leave": (*Bell).Leave, "Share": func(*Bell) { Share() }}
 	for name, warn := range warnings {
@@ -117,7 +119,7 @@ func TestABlockedGuestDoesNotStopItsHost(t *testing.T) {
 				serveUntil(t, host, guest, blocked.Load)
 				serveUntil(t, host, guest, func() bool {
 					own, _ := cpus.Allowed()
-					return len(own) == 1 && (len(allowed) == 1 || pinnedThreads(t) == 1)
+					return slices.Equal(own, allowed[:1]) && (len(allowed) == 1 || threadsOn(t, allowed[0]) == 1)
 				})
 			})
 		})
@@ -192,7 +194,7 @@ func TestALoopDoesNotPollOnTheThreadOfAShard(t *testing.T) {
 	})
 }
 
-// I7: threads that the pinned one has started get all CPUs back.
+// I7: threads that the pinned one has started leave its CPU.
 func TestNewThreadsAreNotPinned(t *testing.T) {
 	host, allowed := pinnedHost(t)
 	release := make(chan struct{})
@@ -208,7 +210,7 @@ func TestNewThreadsAreNotPinned(t *testing.T) {
 			}()
 			serveUntil(t, host, NewBell(), func() bool { return started.Load() > n })
 		}
-		serveUntil(t, host, NewBell(), func() bool { return len(allowed) == 1 || pinnedThreads(t) == 1 })
+		serveUntil(t, host, NewBell(), func() bool { return len(allowed) == 1 || threadsOn(t, allowed[0]) == 1 })
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 // One goroutine at a time may use it.
 type Binding struct {
 	cpu     int
+	locked  bool         // it belongs to Pin, and ends with its thread
 	thread  atomic.Int64 // 0: none; written under the lock of bound
 	calls   uint8
 	threads int // of the process, at the last count
@@ -23,34 +24,35 @@ type Binding struct {
 // bound records which threads have a Binding.
 var bound struct {
 	sync.Mutex
-	free      unix.CPUSetDynamic // the affinity of all other threads
-	used      unix.CPUSetDynamic // the CPUs of all Bindings so far
+	initial   unix.CPUSetDynamic // the affinity before the first Binding
+	free      unix.CPUSetDynamic // the affinity of all other threads; it has pinned CPUs only if the process has no others
+	pinned    map[int]int        // the number of Bindings, by CPU
 	threads   map[int]*Binding
-	settled   map[int]bool // threads that searchRegularly has examined; an operator may have set their affinity since
-	searching bool         // a call of searchRegularly is scheduled
+	searching bool // a call of searchRegularly is scheduled
 }
 
 // ThreadID returns the id of the calling thread.
 func ThreadID() int { return unix.Gettid() }
 
 // Bind returns a Binding without a thread, or an error if the process cannot use the CPU.
+// Until Release, all threads without a Binding avoid that CPU, if the process has another one.
 func Bind(cpu int) (*Binding, error) {
 	if err := Check(cpu); err != nil {
 		return nil, err
 	}
 	bound.Lock()
 	defer bound.Unlock()
-	if bound.threads == nil {
-		free, err := affinityOf(0)
+	if len(bound.pinned) == 0 {
+		initial, err := affinityOf(0)
 		if err != nil {
 			return nil, err
 		}
-		bound.free = free
-		bound.used = unix.NewCPUSet(cpusMax)
+		bound.initial = initial
+		bound.free = initial
+		bound.pinned = map[int]int{}
 		bound.threads = map[int]*Binding{}
-		bound.settled = map[int]bool{}
 	}
-	bound.used.Set(cpu)
+	reserve(cpu, 1)
 	return &Binding{cpu: cpu}, nil
 }
 
@@ -66,8 +68,13 @@ func (b *Binding) Follow(thread int) {
 	b.calls++
 }
 
-// Release frees the thread.
-func (b *Binding) Release() { b.move(0) }
+// Release frees the thread and the CPU. It ends the Binding.
+func (b *Binding) Release() {
+	b.move(0)
+	bound.Lock()
+	defer bound.Unlock()
+	reserve(b.cpu, -1)
+}
 
 // move ignores errors: a thread may have ended, or the process may have lost the CPU. The job goes on without it then.
 func (b *Binding) move(thread int) {
@@ -92,20 +99,24 @@ func (b *Binding) CheckThreads() {
 	n, _ := runtime.ThreadCreateProfile(nil)
 	if n != b.threads {
 		b.threads = n
-		time.AfterFunc(time.Millisecond, searchEarly) // the runtime counts a thread before it exists
+		time.AfterFunc(time.Millisecond, search) // the runtime counts a thread before it exists
 	}
 }
 
-// free moves a thread away from a CPU, and then allows it all CPUs.
+// free moves a thread away from a CPU, even if it has to be allowed that CPU afterwards.
 func free(thread, cpu int) {
-	others := slices.Clone(bound.free)
-	others.Clear(cpu)
-	_ = unix.SchedSetaffinityDynamic(thread, others)
+	if bound.free.IsSet(cpu) {
+		others := slices.Clone(bound.free)
+		others.Clear(cpu)
+		_ = unix.SchedSetaffinityDynamic(thread, others)
+	}
 	_ = unix.SchedSetaffinityDynamic(thread, bound.free)
 }
 
-func restrict(thread, cpu int) error {
+func restrict(thread, cpu int) error { return unix.SchedSetaffinityDynamic(thread, only(cpu)) }
+
+func only(cpu int) unix.CPUSetDynamic {
 	set := unix.NewCPUSet(cpusMax)
 	set.Set(cpu)
-	return unix.SchedSetaffinityDynamic(thread, set)
+	return set
 }

@@ -64,7 +64,7 @@ func TestTheSearchPinsAThreadAgain(t *testing.T) {
 	if err := restrict(0, last.cpu); err != nil {
 		t.Fatal(err)
 	}
-	searchRegularly()
+	search()
 	if own, _ := Allowed(); !slices.Equal(own, []int{first.cpu}) {
 		t.Errorf("the thread has CPUs %v, want %d", own, first.cpu)
 	}

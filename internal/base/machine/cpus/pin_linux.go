@@ -49,8 +49,18 @@ func listOf(set unix.CPUSetDynamic) (list []int) {
 }
 
 // Pin binds the calling goroutine to its thread, and the thread to cpu. The thread ends with the goroutine, so no other
-// goroutine inherits its affinity.
+// goroutine inherits its affinity. Other threads keep their CPUs, unless Isolate has been called.
 func Pin(cpu int) error {
+	if isolating.Load() {
+		b, err := Bind(cpu)
+		if err != nil {
+			return err
+		}
+		runtime.LockOSThread()
+		b.locked = true
+		b.move(ThreadID())
+		return nil
+	}
 	runtime.LockOSThread()
 	if err := restrict(0, cpu); err != nil {
 		runtime.UnlockOSThread()

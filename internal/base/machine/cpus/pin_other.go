@@ -18,6 +18,9 @@ func Check(int) error { return errNoPinning }
 // Pin reports that this system cannot pin.
 func Pin(int) error { return errNoPinning }
 
+// Isolate does nothing on this system.
+func Isolate() {}
+
 // A Binding exists only on Linux, so nothing calls its methods here.
 type Binding struct{}
 
