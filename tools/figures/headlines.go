@@ -117,6 +117,6 @@ func pinnedRow(path string) (string, error) {
 	if err := errors.Join(errOwn, errReference); err != nil {
 		return "", err
 	}
-	const text = "2,000 requests/s, with Peregrine [pinned and polling](docs/tuning.md#polling)"
+	const text = "paced requests, with Peregrine [pinned and polling](docs/tuning.md#polling)"
 	return headline{text: text, metric: latency, own: own[0], reference: reference[0], cpuRatio: own[1] / reference[1]}.String(), nil
 }
