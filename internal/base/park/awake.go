@@ -75,20 +75,19 @@ func (b *Bell) AllowSpinning() {
 // MaySpin reports whether Spin would succeed now.
 func (b *Bell) MaySpin() bool {
 	p := b.part.Load()
-	return p != nil && p.carrier.hosts.polling(p) != nil && p.brief(monotonic())
+	return p != nil && p.carrier.hosts.polling(p) != nil
 }
 
 // Spin returns at the next poll of a host, on that thread. So the owner can poll without a CPU of its own.
-// If no host polls, or the owner is not brief, Spin gives it a thread of its own and returns false.
+// If no host that takes the owner polls, Spin gives it a thread of its own and returns false.
 func (b *Bell) Spin() bool {
 	p := b.part.Load()
 	if p == nil {
 		return false
 	}
-	now := monotonic()
-	p.endRun(now)
+	p.endRun(monotonic())
 	p.target = p.carrier.hosts.polling(p)
-	if p.target == nil || !p.brief(now) {
+	if p.target == nil {
 		p.leave()
 		return false
 	}

@@ -109,6 +109,7 @@ func (b *Bell) Leave() {
 		b.closeHost(p)
 		p.leave()
 		p.resumedAt = 0
+		p.addToAverage(0) // otherwise a part that no host takes, and that then always blocks, would keep its average
 	}
 }
 

@@ -8,7 +8,7 @@
 // A loop that has a thread of its own, because it is busy, pinned or polling, is a host. It resumes the brief parts that
 // it has rung, between its own turns. So a rung part runs on the first of these that applies (part.wake):
 //
-//  1. the thread of the host that has rung it, if the part is brief;
+//  1. the thread of the host that has rung it, if the part is brief, and for a pinned host also if its average run is short;
 //  2. the carrier, if the part is brief and the process is light;
 //  3. a thread of its own.
 //

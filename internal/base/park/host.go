@@ -13,6 +13,7 @@ import (
 // host runs other parts, its guests, on the thread of a part that is awake anyway.
 type host struct {
 	owner    *part
+	pinned   bool
 	watchdog poller.Deadline
 	running  atomic.Pointer[part] // the goroutine that sets it to nil resumes the owner
 	thread   atomic.Int64         // on which running has started
@@ -56,7 +57,7 @@ func (hs *hosts) ofCaller() *host {
 	return nil
 }
 
-// polling returns a host that polls, or nil. A guest stays with its host.
+// polling returns a host that polls and takes p, or nil. A guest stays with its host.
 func (hs *hosts) polling(p *part) *host {
 	if p.guestOf != nil && p.guestOf.pollsFor(p) {
 		return p.guestOf
@@ -70,10 +71,15 @@ func (hs *hosts) polling(p *part) *host {
 	return nil
 }
 
+// takes reports whether the runs of p are short enough for this host.
+func (h *host) takes(p *part, now time.Duration) bool {
+	return p.brief(now) && (!h.pinned || p.averageRun < pinnedRun)
+}
+
 // pollsFor reports whether p may spin on this host. A loop, which is a host itself, must not wait for the steps and files
 // of a shard, which polls through Bell.PollFor.
 func (h *host) pollsFor(p *part) bool {
-	return h.polls.Load() && h != p.host && (p.host == nil || h.owner.bell.pollFor == 0)
+	return h.polls.Load() && h != p.host && (p.host == nil || h.owner.bell.pollFor == 0) && h.takes(p, monotonic())
 }
 
 // addHost lets a part take guests, unless the process has no descriptor for the watchdog.
@@ -82,7 +88,7 @@ func (c *carrier) addHost(p *part) {
 	if err != nil {
 		return
 	}
-	p.host = &host{owner: p, watchdog: watchdog}
+	p.host = &host{owner: p, pinned: p.bell.binding != nil, watchdog: watchdog}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := append(slices.Clone(c.hosts.list()), p.host)

@@ -274,6 +274,27 @@ func TestAPollingOwnerSleepsOnlyAfterItsTime(t *testing.T) {
 	})
 }
 
+func TestAPinnedHostTakesOnlyPartsWithShortRuns(t *testing.T) {
+	var p part
+	now := time.Second
+	check := func(runs int, run time.Duration, taken bool) {
+		t.Helper()
+		for range runs {
+			p.resumedAt = now
+			p.endRun(now + run)
+			now += time.Second
+		}
+		if pinned, other := (&host{pinned: true}).takes(&p, now), new(host).takes(&p, now); pinned != taken || !other {
+			t.Errorf("after %d runs of %v, a pinned host takes it: %v; another one: %v", runs, run, pinned, other)
+		}
+	}
+	check(100, longRun/2, true)
+	check(1, 50*time.Millisecond, true)
+	check(1, time.Millisecond, false)
+	check(100, 3*longRun, false)
+	check(averageOf, longRun/2, true)
+}
+
 func TestAPartWithLongRunsIsNotBrief(t *testing.T) {
 	var p part
 	now := time.Second

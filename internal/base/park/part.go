@@ -17,6 +17,14 @@ const (
 	debtMax  = 20 * time.Millisecond
 )
 
+// A pinned host also refuses a part whose runs are long on average, however rare they are. The average follows the last averageOf runs.
+// A run counts for at most outlierRun, so that one interruption by the kernel does not cost a part its host.
+const (
+	pinnedRun  = 2 * longRun
+	outlierRun = time.Millisecond
+	averageOf  = 8
+)
+
 // A request is what a part asks of the goroutine that runs it. A value from 0 on parks it, with that timeout unless it is 0.
 type request time.Duration
 
@@ -42,6 +50,7 @@ type part struct {
 	// Owned by the goroutine that runs the part, or that has ended its wait.
 	yield       func(request) bool
 	resumedAt   time.Duration // start of the run; 0: it is not measured
+	averageRun  time.Duration // see pinnedRun
 	guestOf     *host         // the host that has resumed it, if any
 	target      *host
 	carrierOnly bool // it is in Bell.Park
@@ -106,7 +115,7 @@ func (p *part) run(running *atomic.Pointer[part], h *host, now time.Duration) (k
 
 // wake finds a thread for a part whose wait has ended. The first choice is the caller's own.
 func (p *part) wake() {
-	if h := p.carrier.hosts.ofCaller(); h != nil && !p.carrierOnly && p.brief(monotonic()) && h.admit(p, false) {
+	if h := p.carrier.hosts.ofCaller(); h != nil && !p.carrierOnly && h.takes(p, monotonic()) && h.admit(p, false) {
 		return
 	}
 	p.wakeElsewhere()
@@ -123,10 +132,18 @@ func (p *part) wakeElsewhere() {
 
 // endRun records the length of the present run.
 func (p *part) endRun(now time.Duration) {
-	if took := now - p.resumedAt; p.resumedAt != 0 && took > longRun {
-		p.addDebt(longWeight*took, now)
+	if p.resumedAt != 0 {
+		took := now - p.resumedAt
+		p.addToAverage(took)
+		if took > longRun {
+			p.addDebt(longWeight*took, now)
+		}
 	}
 	p.resumedAt = now
+}
+
+func (p *part) addToAverage(run time.Duration) {
+	p.averageRun += (min(run, outlierRun) - p.averageRun) / averageOf
 }
 
 // addDebt may lose one of two concurrent calls, which affects only speed.
