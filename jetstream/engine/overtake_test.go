@@ -340,7 +340,8 @@ func TestFloodIsWrittenInPiecesBesideAQuietStream(t *testing.T) {
 		n.runLog()
 		var unsynced, most int64
 		for _, c := range n.writes {
-			if unsynced += c.Len; c.Op == vfs.OpSyncData {
+			unsynced += c.Len
+			if c.Op == vfs.OpSyncData {
 				unsynced = 0
 			}
 			most = max(most, unsynced)

@@ -53,7 +53,8 @@ func TestQuietStreamWaitsForNoFlood(t *testing.T) {
 			if got := s.Effects(); stored(busy) != before || len(got) != 1 || !strings.HasPrefix(got[0], inbox) {
 				t.Errorf("the next step has stored %d messages of the flood, and has %d effects: %.3q", stored(busy)-before, len(got), got)
 			}
-			if s.Take(); stored(busy) != floodItems {
+			s.Take()
+			if stored(busy) != floodItems {
 				t.Errorf("%d messages of the flood are stored", stored(busy))
 			}
 		})
