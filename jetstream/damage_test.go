@@ -228,11 +228,14 @@ func (d *damageTest) readable(first, step int) (seqs []int) {
 	return seqs
 }
 
+// pauseBetweenReads separates attempts that read the block, so that they stay below damageReadsMax during an outage.
+func pauseBetweenReads() { time.Sleep(30 * time.Millisecond) }
+
 // attempt runs a request that needs no damaged record. It may fail only during an outage, or while the stream is counted again.
 func (d *damageTest) attempt(what string, succeeds func() bool) {
 	d.t.Helper()
 	if d.fault.transient || (d.fault.record && d.fault.index) {
-		poll.Until(d.t, damagePatience, what, succeeds)
+		poll.Stepping(d.t, damagePatience, what, pauseBetweenReads, succeeds)
 	} else if !succeeds() {
 		d.t.Fatalf("%s has failed", what)
 	}
