@@ -25,6 +25,7 @@ type directChoice struct {
 
 	last   Mark // the newest record that refers to a direct write
 	leftTo Mark // the newest record of the stream or its consumers that others have overtaken
+	kept   Mark // StreamAsset.Durable when leftTo was set
 
 	// A flood begins when floodChunks chunks of a stream arrive before the first of their messages is durable. An fsync of
 	// the stream's file then costs less than a second write.

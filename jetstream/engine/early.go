@@ -113,6 +113,7 @@ func (s *Shard) collectAhead() Mark {
 		case st == nil:
 			return mark
 		case st.direct.last > w.handed:
+			st.direct.kept = st.Durable()
 			st.direct.leftTo = max(st.direct.leftTo, mark+1)
 		default:
 			e.ahead.AddFrom(b, i)
@@ -127,11 +128,11 @@ func (s *Shard) Overtakes() bool {
 }
 
 // Durable returns the mark up to which the records of the stream, of its consumers and of the catalog are committed. It is at least
-// Shard.Durable. An earlier result stays true, even if a later one is lower.
+// Shard.Durable, and never decreases.
 func (st *StreamAsset) Durable() Mark {
 	w := &st.shard.writer
 	if st.direct.leftTo > w.durable {
-		return w.durable
+		return max(w.durable, st.direct.kept)
 	}
 	return max(w.durable, w.early.committed)
 }

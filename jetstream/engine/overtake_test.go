@@ -190,6 +190,29 @@ func TestFailedLogKeepsMessagesThatHaveOvertaken(t *testing.T) {
 	}
 }
 
+func TestFailedLogKeepsAMessageBeforeTheLargeOneOfItsStream(t *testing.T) {
+	n := newNeighbours(t, 1, commitlog.Options{})
+	mixed := n.streams[1]
+	n.put(n.streams[0], largeSize)
+	mark := n.put(mixed, 10)
+	n.runLog()
+	if mixed.Durable() < mark {
+		t.Fatal("the small message has not overtaken")
+	}
+	n.put(mixed, largeSize)
+	n.runLog()
+	n.expectAfterCrash(0, 1, 0)
+	n.e.log.Abort(vfs.ErrDisplaced)
+	n.runLog()
+	var m store.Message
+	if err := mixed.Messages.Load(1, &m); err != nil {
+		t.Errorf("the acknowledged message: %v", err)
+	}
+	if mixed.Messages.Load(2, &m) == nil {
+		t.Error("the large message is readable")
+	}
+}
+
 // The log is small, so it fills up and causes checkpoints.
 func TestOvertakingLosesNothingInACrash(t *testing.T) {
 	seeds.Each(t, seeds.Count[uint64](4, 24), func(t *testing.T, seed uint64) {
