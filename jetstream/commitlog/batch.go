@@ -26,6 +26,7 @@ type Batch struct {
 	directs []ownedDirect
 	direct  int      // number of bytes that directs write
 	moved   int      // number of entries that other batches have appended
+	kept    int      // memory that these entries and their heads still take
 	origins []origin // of the entries, see AddFrom
 	first   Position
 	end     Position
@@ -93,6 +94,7 @@ func (b *Batch) leaveOrigins() {
 		e := &o.batch.entries[o.index]
 		o.batch.bytes -= recordSize(e.size())
 		o.batch.moved++
+		o.batch.kept += movedBytes + e.headLen
 		*e = entry{position: b.entries[i].position, moved: true}
 	}
 }
@@ -148,8 +150,8 @@ func (e *entry) size() int { return e.headLen + len(e.body) }
 func (b *Batch) Len() int { return len(b.entries) }
 
 // Bytes returns the size of the records in the log, plus the bytes that Directs
-// write. A record that another batch has appended still counts a little.
-func (b *Batch) Bytes() int { return b.bytes + b.direct + b.moved*movedBytes }
+// write. A record that another batch has appended counts with the memory that it keeps.
+func (b *Batch) Bytes() int { return b.bytes + b.direct + b.kept }
 
 // RecordBytes returns the size of the records in the log.
 func (b *Batch) RecordBytes() int { return b.bytes }
@@ -173,7 +175,7 @@ func (b *Batch) Reset() {
 	b.directs = b.directs[:0]
 	b.bytes, b.direct, b.first, b.end, b.Urgent = 0, 0, 0, 0, false
 	b.Lazy, b.Callers = false, 0
-	b.moved, b.origins = 0, b.origins[:0]
+	b.moved, b.kept, b.origins = 0, 0, b.origins[:0]
 }
 
 // hash hashes the entries that have no hash yet.

@@ -91,6 +91,18 @@ func TestManyWritersCopySideBySide(t *testing.T) {
 	}
 }
 
+// The size of the waiting batches is the writer's only bound for their memory.
+func TestBatchCountsTheHeadsOfRecordsThatHaveOvertaken(t *testing.T) {
+	w := startedLog(t, vfs.NewMem(), Options{}).NewWriter(newSignal())
+	var waiting, ahead Batch
+	waiting.AddParts(w.Owner(1), 1, make([]byte, 2000), nil)
+	ahead.AddFrom(&waiting, 0)
+	must(t, w.Append(&ahead))
+	if waiting.RecordBytes() != 0 || waiting.Bytes() < len(waiting.arena) {
+		t.Errorf("the batch keeps %d bytes, counts %d, and logs %d", len(waiting.arena), waiting.Bytes(), waiting.RecordBytes())
+	}
+}
+
 func TestFilesOfOwnersAreWrittenSideBySide(t *testing.T) {
 	log, s := startedLog(t, vfs.NewMem(), smallOptions()), newSignal()
 	w := log.NewWriter(s)
