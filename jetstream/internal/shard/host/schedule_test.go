@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/shard/host"
@@ -168,10 +169,10 @@ func TestRequestsFromTheControllerShareTheShard(t *testing.T) {
 
 func TestLoopStoresInMemoryWhileAnotherStreamWaitsForTheDisk(t *testing.T) {
 	s := shardtest.New(t)
-	file, memory := s.Create(s.NewStream("F", nil)), s.Create(s.NewStream("S", oneSubject))
+	file, inMemory := s.Create(s.NewStream("F", nil)), s.Create(s.NewStream("S", oneSubject))
 	submit := func(reply string) bool {
 		b := s.Host.NewBatch()
-		b.AddPublish(memory, shardtest.Incoming("k", reply, ""))
+		b.AddPublish(inMemory, shardtest.Incoming("k", reply, ""))
 		return b.Submit()
 	}
 	s.HoldSyncs = true
@@ -181,11 +182,38 @@ func TestLoopStoresInMemoryWhileAnotherStreamWaitsForTheDisk(t *testing.T) {
 	if !submit("first") {
 		t.Error("the loop has left the message to the shard")
 	}
-	s.Publish(memory, "second", "")
+	s.Publish(inMemory, "second", "")
 	if submit("third") {
 		t.Error("the loop has overtaken the inbox")
 	}
 	s.Want("first: ack 1", "second: ack 2", "third: ack 3")
 	s.HoldSyncs = false
 	s.Want(acks("file", 1, 2)...)
+}
+
+// I2: the loops can report a slow reader before its consumer has delivered much.
+func TestConsumerRunsOncePerTurnInScarceMemory(t *testing.T) {
+	const messages = 100
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("S", oneSubject))
+	addPushConsumers(s, st, 1)
+	tree := s.Config.Budget.Tree()
+	tree.Resize(tree.Heap(), true)
+	outbound := tree.Pool(memory.Outbound)
+	outbound.Cap(1 << 20)
+	outbound.Add(1 << 20)
+	for range messages {
+		s.Publish(st, "", "v")
+	}
+	delivered := 0
+	for s.Step() {
+		n := len(s.Effects())
+		delivered += n
+		if n > 4 {
+			t.Errorf("a step has delivered %d messages", n)
+		}
+	}
+	if delivered != messages {
+		t.Errorf("%d deliveries", delivered)
+	}
 }

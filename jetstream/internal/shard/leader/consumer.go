@@ -39,6 +39,7 @@ type Consumer struct {
 	processed store.Seq // the client has processed the messages up to this one, by its last flow control response
 	pressure  pushPressure
 	gaps      uint64 // of the stream's output at the last collect
+	ranIn     uint64 // the turn of the last run in scarce memory
 
 	confirmed bool // the rules have confirmed the numbered ack that is being settled
 

@@ -4,9 +4,11 @@ import "peregrine/internal/base/memory"
 
 const (
 	runDeliveries = 256 // messages that a consumer may deliver in one run
-	// While more than scarceEighths/8 of the memory for outbound data is in use, a run has only scarceDeliveries messages, because
-	// a consumer learns of a slow reader only after a run.
+	// While more than scarceEighths/8 of the memory for outbound data is in use, a consumer delivers only scarceDeliveries messages
+	// in a turn, because it learns of a slow reader only after the turn.
 	scarceEighths, scarceDeliveries = 5, 4
+
+	turnCost = 256 // makes the host end its turn
 )
 
 // Ready returns the number of consumers that wait for DeliverNext.
@@ -21,11 +23,16 @@ func (s *Stream) enqueue(c *Consumer) {
 // DeliverNext runs the consumer that has been ready for the longest time. It returns the cost, in the unit of Work.Cost.
 func (s *Stream) DeliverNext() (cost int) {
 	w := Work{consumer: s.ready.Pop(), budget: runDeliveries}
-	if b := s.set.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*scarceEighths {
-		w.budget = scarceDeliveries
-	}
 	if w.consumer.gone {
 		return 1
+	}
+	if b := s.set.shared.Budget.Tree(); b.Hard() && b.Pool(memory.Outbound).Used() > b.Pool(memory.Outbound).Limit()/8*scarceEighths {
+		if w.consumer.ranIn == s.set.turn {
+			s.ready.Push(w.consumer)
+			return turnCost
+		}
+		w.consumer.ranIn = s.set.turn
+		w.budget = scarceDeliveries
 	}
 	state := w.consumer.asset.State
 	before := state.Delivered().Delivery
