@@ -211,18 +211,35 @@ func GatherStreams[T any](streams []*Stream, ask func(*Stream) T, done func([]T)
 	left := new(atomic.Int64)
 	left.Store(int64(len(streams)))
 	for _, s := range shards {
-		s.Post(func() {
-			for i, st := range streams {
-				if st.shard != s {
-					continue
-				}
-				st.submitFairly(task{do: func() {
-					results[i] = ask(st)
-					if left.Add(-1) == 0 {
-						s.config.Controller(func() { done(results) })
-					}
-				}})
+		visitStreams(s, streams, 0, func(i int) {
+			results[i] = ask(streams[i])
+			if left.Add(-1) == 0 {
+				s.config.Controller(func() { done(results) })
 			}
 		})
 	}
+}
+
+// visitStreams calls visit as a task of each stream of s, from the index from on. Each turn looks at all streams with a backlog, so
+// only TurnItems streams get their tasks at a time.
+func visitStreams(s *Shard, streams []*Stream, from int, visit func(i int)) {
+	s.Post(func() {
+		var piece []int
+		next := from
+		for ; next < len(streams) && len(piece) < TurnItems; next++ {
+			if streams[next].shard == s {
+				piece = append(piece, next)
+			}
+		}
+		left := len(piece)
+		for _, i := range piece {
+			streams[i].submitFairly(task{do: func() {
+				visit(i)
+				left--
+				if left == 0 && next < len(streams) {
+					visitStreams(s, streams, next, visit)
+				}
+			}})
+		}
+	})
 }

@@ -217,3 +217,24 @@ func TestConsumerRunsOncePerTurnInScarceMemory(t *testing.T) {
 		t.Errorf("%d deliveries", delivered)
 	}
 }
+
+// I3: each turn visits all streams with a backlog, so their number must stay small.
+func TestGatherAsksFewStreamsAtATime(t *testing.T) {
+	s := shardtest.New(t)
+	var streams []*host.Stream
+	var want, got []string
+	for i := range 4*host.TurnItems + 1 {
+		want = append(want, fmt.Sprint("S", i))
+		streams = append(streams, s.NewStream(want[i], oneSubject))
+	}
+	host.GatherStreams(streams, func(st *host.Stream) string { return st.Handle().Name }, func(names []string) { got = names })
+	for s.Step() {
+		waiting := slices.DeleteFunc(slices.Clone(streams), func(st *host.Stream) bool { return st.Backlog() == 0 })
+		if len(waiting) > host.TurnItems {
+			t.Errorf("%d streams have a backlog", len(waiting))
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("%d results: %.3q", len(got), got)
+	}
+}
