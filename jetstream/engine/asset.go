@@ -23,6 +23,7 @@ type StreamAsset struct {
 	consumers map[ID]*ConsumerAsset
 	home      store.Files // location of the files of consumers without keys; immutable
 	expiry    int64       // time of the next Expire, Unix nanoseconds; 0: never
+	counted   store.Seq   // the newest message that has counted for Shard.expireExtra
 	heapIndex int         // in the shard's heap, if expiry is set
 	rank      int         // in the shard's list
 	compress  bool        // see SetCompression

@@ -34,8 +34,11 @@ func (h *expiryHeap) set(st *StreamAsset, at int64) {
 }
 
 const (
-	expireBatch = 256 // messages of one stream that expire in one step
-	expireRest  = 250e6
+	// In one step, expireBatch messages of a stream expire. So that expiry gains on a flood, the batch grows by the messages that
+	// expiring streams have stored in the previous step, up to expireExtraMax.
+	expireBatch, expireExtraMax = 256, 4096
+
+	expireRest = 250e6
 )
 
 // SetClockOffset sets the difference between the clock of message times and the clock of steps, which never jumps. now is
@@ -58,6 +61,10 @@ func (s *Shard) schedule(st *StreamAsset, now int64) {
 	if st.paused() {
 		s.postponeExpiry(st, now)
 		return
+	}
+	if _, last := st.Messages.Bounds(); st.expiry != 0 && last > st.counted {
+		s.expireExtra += int(min(last-st.counted, expireExtraMax))
+		st.counted = last
 	}
 	ttl, some := st.Messages.NextTTL()
 	ttl = nanos.Add(ttl, -s.jumps.Offset())
@@ -100,6 +107,8 @@ func (s *Shard) reschedule(st *StreamAsset, now int64) {
 
 // expire removes expired messages. more means that others are due.
 func (s *Shard) expire(now int64) (more bool) {
+	batch := expireBatch + min(s.expireExtra, expireExtraMax)
+	s.expireExtra = 0
 	for budget := 16; len(s.timers) > 0 && s.timers[0].expiry <= now; budget-- {
 		if budget == 0 {
 			return true
@@ -121,7 +130,7 @@ func (s *Shard) expire(now int64) (more bool) {
 		}
 		st.Messages.FollowJumps(&s.jumps) // a replica may have reloaded its store
 		before, _ := st.Messages.Held()
-		left, err := st.Messages.Expire(now+s.jumps.Offset(), expireBatch)
+		left, err := st.Messages.Expire(now+s.jumps.Offset(), batch)
 		st.expiring = left
 		if after, _ := st.Messages.Held(); after < before && s.app != nil {
 			s.app.Expired(st, now)

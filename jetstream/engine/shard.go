@@ -90,6 +90,7 @@ type Shard struct {
 	postponed   []postponed
 	running     int // number of jobs on workers
 	timers      expiryHeap
+	expireExtra int   // see expireBatch
 	wakeAt      int64 // see Wake; 0: never
 	stepped     int64 // time of the last step
 	sleepsUntil int64 // time of the next step without a Ring

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"peregrine/internal/base/memory"
 	"peregrine/jetstream/api"
@@ -237,4 +238,34 @@ func TestGatherAsksFewStreamsAtATime(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("%d results: %.3q", len(got), got)
 	}
+}
+
+func agingForASecond(c *api.StreamConfig) {
+	oneSubject(c)
+	c.MaxAge = time.Second
+	c.DuplicateWindow = time.Second
+}
+
+func TestExpiryGainsOnAFlood(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("S", oneSubject))
+	flood := func() {
+		for range floodItems {
+			s.Publish(st, "", "v")
+		}
+	}
+	flood()
+	s.Pass(time.Minute)
+	config := *st.Handle().Config()
+	agingForASecond(&config)
+	st.Configure(&config, func(err error) { s.Record("configured: %v", err) })
+	flood()
+	first, last := st.Asset().Messages.Bounds()
+	for first <= floodItems && s.Step() {
+		first, last = st.Asset().Messages.Bounds()
+	}
+	if added := last - floodItems; added > floodItems*3/4 {
+		t.Errorf("the stream has stored %d messages while %d have expired", added, first-1)
+	}
+	s.Want("configured: <nil>")
 }
