@@ -269,3 +269,17 @@ func TestExpiryGainsOnAFlood(t *testing.T) {
 	}
 	s.Want("configured: <nil>")
 }
+
+func TestExpiryLetsAConsumerContinue(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("S", agingForASecond))
+	s.AddConsumer(st, `,"max_ack_pending":1`)
+	s.Pass(137 * time.Millisecond) // so the expiry does not coincide with the engine's periodic step
+	s.Publish(st, "", "first")
+	s.Pull(st, "worker", `{"batch":2}`)
+	s.Want("worker: first")
+	s.Pass(600 * time.Millisecond)
+	s.Publish(st, "", "second")
+	s.Pass(401 * time.Millisecond)
+	s.Want("worker: second")
+}

@@ -241,6 +241,7 @@ func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
 		if st.grouped { // the next turn may not be allowed to write
 			s.leaders.CommitConsumers()
 		}
+		s.engine.Ring() // the turn of this step has ended, and consumers may have work now
 	}
 }
 
