@@ -12,7 +12,14 @@ func TestLaterGenerationOfGarbageIsUnfinished(t *testing.T) {
 	b := &block{id: 7}
 	b.generation = 1
 	l := bf.newListing([]*block{b}, 9)
-	for file, want := range map[format.File]bool{{5, 0}: false, {5, 2}: true, {6, 2}: false, {7, 0}: false, {7, 2}: true, {9, 0}: true} {
+	for file, want := range map[format.File]bool{
+		{Block: 5, Generation: 0}: false,
+		{Block: 5, Generation: 2}: true,
+		{Block: 6, Generation: 2}: false,
+		{Block: 7, Generation: 0}: false,
+		{Block: 7, Generation: 2}: true,
+		{Block: 9, Generation: 0}: true,
+	} {
 		if got := l.avoid(file); got != want {
 			t.Errorf("%s is unfinished: %v, want %v", file.Name(), got, want)
 		}
