@@ -188,7 +188,7 @@ func (pl *play) same(s *Messages) error {
 		if err := s.Load(want.Seq, &msg); err != nil {
 			return err
 		}
-		if !msg.equal(&want) {
+		if !equalMessages(&msg, &want) {
 			return fmt.Errorf("message\n got %v\nwant %v", msg, want)
 		}
 	}

@@ -62,7 +62,7 @@ func survey(w *world, disk *vfs.Mem, o Options, m *model) error {
 	damaged := len(report.Damage) > 0
 	for _, want := range m.msgs {
 		err := s.Load(want.Seq, &msg)
-		if err == nil && !msg.equal(&want) {
+		if err == nil && !equalMessages(&msg, &want) {
 			return fmt.Errorf("message %d is %v, want %v", want.Seq, msg, want)
 		}
 		if err != nil && !errors.Is(err, ErrCorrupt) {
@@ -80,7 +80,7 @@ func survey(w *world, disk *vfs.Mem, o Options, m *model) error {
 	return nil
 }
 
-func (m *Message) equal(other *Message) bool {
+func equalMessages(m, other *Message) bool {
 	return m.Seq == other.Seq && m.Time == other.Time && m.TTL == other.TTL && m.Flagged == other.Flagged &&
 		bytes.Equal(m.Subject, other.Subject) && bytes.Equal(m.Header, other.Header) && bytes.Equal(m.Payload, other.Payload)
 }

@@ -17,9 +17,9 @@ func DescribeRecord(kind uint8, payload []byte) string {
 	}
 	switch kind {
 	case logMessage:
-		return describeMessage(payload)
+		return format.DescribeMessage(payload)
 	case logReference, logShared:
-		return describeReference(payload)
+		return format.DescribeReference(payload)
 	case logLimits:
 		if l, ok := limitsOf(payload); ok {
 			return fmt.Sprintf("limits %+v", l)
@@ -30,27 +30,6 @@ func DescribeRecord(kind uint8, payload []byte) string {
 		return describeNumbers(kind, payload)
 	}
 	return fmt.Sprintf("unknown kind %d, %d bytes", kind, len(payload))
-}
-
-func describeMessage(b []byte) string {
-	if n := recordLen(b); n == 0 || n != len(b) {
-		return fmt.Sprintf("message, not valid, %d bytes", len(b))
-	}
-	subject, header := int(little.Uint16(b[4:])), lengthAt(b[8:])
-	rest := len(b) - recordMin - subject - header
-	if rest < 0 {
-		return fmt.Sprintf("message, not valid, %d bytes", len(b))
-	}
-	return fmt.Sprintf("message %d %q, header %d, payload %d bytes", little.Uint64(b[16:]), b[recordHead:recordHead+subject], header, rest)
-}
-
-func describeReference(b []byte) string {
-	if len(b) < referenceHead+recordHead+recordSum {
-		return fmt.Sprintf("reference, not valid, %d bytes", len(b))
-	}
-	head := b[referenceHead:]
-	return fmt.Sprintf("message %d %q, %d bytes in %s at %d", little.Uint64(head[16:]), head[recordHead:len(head)-recordSum],
-		little.Uint32(head), format.File{little.Uint32(b), little.Uint32(b[4:])}.Name(), little.Uint64(b[8:]))
 }
 
 func describeNumbers(kind uint8, b []byte) string {

@@ -183,30 +183,6 @@ func TestDirectCopied(t *testing.T) {
 	checkDirect(t, s, 7)
 }
 
-// References are hostile: a flipped bit is an error, and so is every cut.
-func TestReferenceDamaged(t *testing.T) {
-	b := &block{id: 7}
-	whole := appendReference(nil, &Message{Seq: 9, Subject: []byte("a.b"), Header: []byte("h"), Payload: make([]byte, 2000)}, b,
-		format.Place{Off: 8192, Stored: 2044, Sum: 5}, 3)
-	r, err := referenceOf(logReference, whole, 3)
-	if err != nil || r.id != 7 || r.message.Seq != 9 || string(r.message.Subject) != "a.b" || !r.header || r.size != 2044 {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	for i := range 8 * len(whole) {
-		bad := bytes.Clone(whole)
-		bad[i/8] ^= 1 << (i % 8)
-		if _, err := referenceOf(logReference, bad, 3); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("bit %d: %v", i, err)
-		}
-		if _, err := referenceOf(logReference, whole[:i/8], 3); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("cut to %d: %v", i/8, err)
-		}
-	}
-	if _, err := referenceOf(logReference, whole, 4); !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("of another stream: %v", err)
-	}
-}
-
 // A disk that is almost full gets no direct messages: their failure would stop the log.
 func TestDirectNeedsRoom(t *testing.T) {
 	s, log, disk, _, _ := directStream(t)

@@ -103,7 +103,7 @@
 // are multiples of 4 KiB. A stream has a random identity that all sums depend on.
 //
 //	<stream>/state.a, state.b      checkpoint, twice       appendState
-//	<stream>/<block>.<gen>.blk     chunks of one block     package format
+//	<stream>/<block>.<gen>.blk     chunks of one block     internal/format
 //	<stream>.partial               progress of a catch-up  partial.go
 //	<stream>/quarantine/           unknown files, and evidence of damage
 //	<folder>/<consumer>.a, .b      consumer, twice         ConsumerState.encode

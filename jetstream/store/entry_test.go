@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // A late write would bring back a file that the checkpoint has removed.
@@ -16,8 +17,8 @@ func TestCheckpointWaitsForTheChunksOfEntries(t *testing.T) {
 	}
 	defer s.Close()
 	m := Message{Seq: 1, Subject: []byte("a"), Payload: []byte("payload")}
-	entry := append([]byte("head"), make([]byte, recordSize(&m))...)
-	putRecord(entry[4:], &m, leader)
+	entry := append([]byte("head"), make([]byte, format.RecordSize(&m))...)
+	format.PutRecord(entry[4:], &m, leader)
 	var chunk *Direct
 	short := s.ShortenEntry(nil, entry, []int{4}, leader, false, func(d *Direct, _ int) { chunk = d })
 	if short == nil || bytes.Contains(short, m.Payload) {

@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // memoryLog is a commit log that never fails: what it has is durable.
@@ -137,7 +138,7 @@ func TestFileModel(t *testing.T) {
 		switch c := Cipher(seed % 7 / 2); c {
 		case NoCipher:
 		case AES + 1: // many messages are put directly
-			w.files.Compress, w.files.DirectBytes = false, recordMin+1+r.IntN(100)
+			w.files.Compress, w.files.DirectBytes = false, format.RecordMin+1+r.IntN(100)
 		default:
 			w.files.Keys = []Key{DeriveKey(c, "secret", "account", "stream")}
 		}

@@ -394,16 +394,16 @@ func (in *inspection) records(b *block, c *chunk, records []byte, full string, f
 		if !packed {
 			offset += format.ChunkHead + int64(at)
 		}
-		n := uint32(recordLen(records[min(int(at), len(records)):]))
+		n := uint32(format.RecordLen(records[min(int(at), len(records)):]))
 		if n == 0 || at+n > c.size {
 			bad(offset, c.start+at, c.start+c.size, "record's head is not valid")
 			return nil
 		}
 		record := records[at : at+n]
-		seq, gone := erased(record, in.identity)
+		seq, gone := format.ErasedRecord(record, in.identity)
 		err := error(nil)
 		if !gone {
-			err = recordOf(record, &m, in.identity)
+			err = format.RecordOf(record, &m, in.identity)
 			seq = m.Seq
 		}
 		slot := int64(seq) - int64(b.first)

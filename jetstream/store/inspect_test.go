@@ -86,7 +86,7 @@ func TestInspectSound(t *testing.T) {
 			live++
 			subjects[string(m.Subject)] = true
 			var want Message
-			if err := s.Load(m.Seq, &want); err != nil || !want.equal(m) {
+			if err := s.Load(m.Seq, &want); err != nil || !equalMessages(&want, m) {
 				t.Errorf("message %d: %v, want %v (%v)", m.Seq, m, want, err)
 			}
 			return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -281,7 +282,7 @@ func (p *pair) nextExpiry() {
 	at, some, err := p.s.expiry.nextExpiry()
 	p.same(err, nil)
 	for _, m := range p.m.msgs {
-		d, ok := m.deadline()
+		d, ok := format.Deadline(&m)
 		if age := p.m.o.Limits.MaxAge; age > 0 && m.TTL != TTLNever && m.Seq == p.m.msgs[0].Seq {
 			if d = m.Time + int64(age); d <= p.now {
 				p.fail("message %d is still there", m.Seq)
@@ -436,7 +437,7 @@ func (p *pair) compareViews(f Filter, from Seq) {
 		var got Message
 		err := v.Load(&got)
 		return v.Seq() == m.Seq && v.Size() == len(m.Subject)+len(m.Header)+len(m.Payload) &&
-			(v.Hot() && err == nil && got.equal(&m) || !v.Hot() && err == ErrCold)
+			(v.Hot() && err == nil && equalMessages(&got, &m) || !v.Hot() && err == ErrCold)
 	}) {
 		p.fail("views %v from %d: %d of them, want %d", f, from, len(views), len(want))
 	}

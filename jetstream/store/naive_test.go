@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+
+	"peregrine/jetstream/store/internal/format"
 )
 
 // model is a stream as a list, with every answer found by looking at all of it.
@@ -230,13 +232,13 @@ func (w *model) truncate(seq Seq) {
 func (w *model) expire(now int64) {
 	var due []Message
 	for _, m := range w.msgs {
-		if d, ok := m.deadline(); ok && d <= now {
+		if d, ok := format.Deadline(&m); ok && d <= now {
 			due = append(due, m)
 		}
 	}
 	slices.SortStableFunc(due, func(a, b Message) int {
-		x, _ := a.deadline()
-		y, _ := b.deadline()
+		x, _ := format.Deadline(&a)
+		y, _ := format.Deadline(&b)
 		return int(x - y)
 	})
 	for _, m := range due {

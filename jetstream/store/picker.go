@@ -52,7 +52,7 @@ type Picker struct {
 func (p *Picker) Read(views []View, msgs []Message, buf []byte, keep *Chunks, failed func(error)) {
 	size := Size(views)
 	if cap(buf) < size {
-		buf = vfs.DirtyBuffer(size + len(views)*recordMin)
+		buf = vfs.DirtyBuffer(size + len(views)*format.RecordMin)
 	}
 	p.out, p.spare, p.keep = buf[:0], cap(buf)-size, keep
 	for i := range views {
@@ -76,10 +76,10 @@ func (p *Picker) load(views []View, m *Message) error {
 	v := &views[0]
 	switch {
 	case v.cold == nil:
-		if recordOf(v.record, m, v.bind) != nil || m.Seq != v.seq {
+		if format.RecordOf(v.record, m, v.bind) != nil || m.Seq != v.seq {
 			return fmt.Errorf("store: load %d: %w", v.seq, ErrCorrupt)
 		}
-	case v.Separate() && p.keep == nil && recordOf(p.record(views), m, v.bind) == nil && m.Seq == v.seq:
+	case v.Separate() && p.keep == nil && format.RecordOf(p.record(views), m, v.bind) == nil && m.Seq == v.seq:
 		if p.inPlace {
 			return nil
 		}
@@ -282,16 +282,4 @@ func Size(views []View) (n int) {
 		n += views[i].Size()
 	}
 	return n
-}
-
-// CopyTo appends the content of a message to buf, and makes the message refer to that copy.
-func (m *Message) CopyTo(buf []byte) []byte {
-	from := len(buf)
-	buf = append(append(append(buf, m.Subject...), m.Header...), m.Payload...)
-	all := buf[from:len(buf):len(buf)]
-	a, b := len(m.Subject), len(m.Subject)+len(m.Header)
-	m.Subject = all[:a:a]
-	m.Header = all[a:b:b]
-	m.Payload = all[b:]
-	return buf
 }

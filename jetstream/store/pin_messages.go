@@ -3,6 +3,7 @@ package store
 import (
 	"io"
 
+	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -36,8 +37,8 @@ func (p *Pin) NextMessages(msgs []Message, buf []byte) ([]Message, []byte, error
 	buf, err := p.appendChunk(buf[:0])
 	for rest := buf; err == nil && len(rest) > 0; {
 		var m Message
-		n := recordLen(rest)
-		if err = openRecord(rest[:n], &m); err == nil {
+		n := format.RecordLen(rest)
+		if err = format.OpenRecord(rest[:n], &m); err == nil {
 			msgs = append(msgs, m)
 			rest = rest[n:]
 		}

@@ -73,7 +73,7 @@ func (v *View) failed(err error) error {
 
 func (r *Reader) load(v *View, m *Message) error {
 	if v.cold == nil {
-		if err := recordOf(v.record, m, v.bind); err != nil || m.Seq != v.seq {
+		if err := format.RecordOf(v.record, m, v.bind); err != nil || m.Seq != v.seq {
 			return fmt.Errorf("store: load %d: %w", v.seq, ErrCorrupt)
 		}
 		return nil
@@ -90,7 +90,7 @@ func (r *Reader) load(v *View, m *Message) error {
 func (v *View) loadFrom(records []byte, err error, m *Message) error {
 	if err != nil {
 		record, err := v.spared(err)
-		if recordOf(record, m, v.bind) == nil && m.Seq == v.seq {
+		if format.RecordOf(record, m, v.bind) == nil && m.Seq == v.seq {
 			return nil
 		}
 		return err
@@ -100,7 +100,7 @@ func (v *View) loadFrom(records []byte, err error, m *Message) error {
 	}
 	// The sum of the chunk was already checked, which makes a check of the
 	// record's sum unnecessary.
-	if err := openRecord(records[v.from:v.to:v.to], m); err != nil || m.Seq != v.seq {
+	if err := format.OpenRecord(records[v.from:v.to:v.to], m); err != nil || m.Seq != v.seq {
 		return fmt.Errorf("store: load %d: %w", v.seq, ErrCorrupt)
 	}
 	return nil

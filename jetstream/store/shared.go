@@ -50,15 +50,15 @@ func (dw *directWriter) placeShared(b *block, m *Message, size int) bool {
 	c.size += uint32(size)
 	c.place.Stored = c.size
 	records := c.direct.buf[format.ChunkHead:][:c.size:c.size]
-	putRecord(records[within:], m, s.identity)
+	format.PutRecord(records[within:], m, s.identity)
 	if c.direct.run == nil {
 		c.mem = records
 		s.cache.add(b, size)
 	}
 	s.blockFiles.takeUpTo(b, c.place.End())
 
-	room := dw.shared.roomForReference(referenceHead+recordMin+len(m.Subject), (s.options.ChunkBytes-int(within))/size)
-	reference := appendReference(room, m, b, c.place, s.identity)
+	room := dw.shared.roomForReference(format.ReferenceHead+format.RecordMin+len(m.Subject), (s.options.ChunkBytes-int(within))/size)
+	reference := format.AppendReference(room, m, b.key(), c.place, s.identity)
 	little.PutUint32(reference[20:], within)
 	dw.shared.references = append(dw.shared.references, reference)
 	log.AppendShared(logShared, reference, size, c.direct, end)
@@ -124,7 +124,7 @@ func (dw *directWriter) endShared() {
 	clear(buf[format.ChunkHead+p.Stored:])
 	*p = dw.complete(d, o.b, c.start, p.Stored, xxhash.Sum64(buf[format.ChunkHead:][:p.Stored]))
 	for _, r := range o.references {
-		end := len(r) - recordSum
+		end := len(r) - format.RecordSum
 		little.PutUint32(r[16:], p.Stored)
 		little.PutUint64(r[24:], p.Sum)
 		little.PutUint64(r[end:], xxhash.Sum64(r[:end])^dw.stream.identity)

@@ -85,8 +85,7 @@ func (cp *Checkpointer) freeze(position uint64) *frozenState {
 // appendBlock encodes a block: id, generation, first, slots, live, bytes, end, sealed,
 // ordered, erase, minTime, maxTime, file size, parts of the columns: count, and for each
 // the number of chunks covered so far and its place; chunks: count, and for each its
-// size and place. A place is the offset in blocks of 4 KiB, the number of stored bytes,
-// and a u64 sum.
+// size and place (format.AppendPlace).
 func (cp *Checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
 	dst = fields.Append(dst, uint64(b.id), uint64(b.generation), uint64(b.first), uint64(b.slots), uint64(b.live),
 		uint64(b.bytes), uint64(b.end), fields.Bit(b.sealed), fields.Bit(b.ordered), fields.Bit(erase))
@@ -96,28 +95,14 @@ func (cp *Checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(b.parts)))
 	for i := range b.parts {
 		dst = binary.AppendUvarint(dst, uint64(b.parts[i].chunks))
-		dst = appendPlace(dst, b.parts[i].place)
+		dst = format.AppendPlace(dst, b.parts[i].place)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(b.chunks)))
 	for _, c := range b.chunks {
 		dst = binary.AppendUvarint(dst, uint64(c.size))
-		dst = appendPlace(dst, c.place)
+		dst = format.AppendPlace(dst, c.place)
 	}
 	return dst
-}
-
-func appendPlace(dst []byte, p format.Place) []byte {
-	dst = binary.AppendUvarint(dst, uint64(p.Off/vfs.BlockSize))
-	dst = binary.AppendUvarint(dst, uint64(p.Stored))
-	return little.AppendUint64(dst, p.Sum)
-}
-
-func readPlace(r *fields.Reader) format.Place {
-	p := format.Place{Off: int64(r.UpTo(1<<40)) * vfs.BlockSize, Stored: uint32(r.UpTo(format.ChunkBytesMax))}
-	if sum := r.Take(8); sum != nil {
-		p.Sum = little.Uint64(sum)
-	}
-	return p
 }
 
 // decodeState is the inverse of appendState. The stream must be new. It checks
@@ -180,7 +165,7 @@ func (cp *Checkpointer) decodeBlock(r *fields.Reader) {
 	b.size = int64(r.UpTo(1 << 50))
 	for range r.Count(11) {
 		p := indexPart{chunks: int(r.UpTo(math.MaxInt32))}
-		if p.place = readPlace(r); p.chunks < b.indexed() || !p.place.Written() || p.place.Off+p.place.Room() > b.size {
+		if p.place = format.ReadPlace(r); p.chunks < b.indexed() || !p.place.Written() || p.place.Off+p.place.Room() > b.size {
 			r.Fail()
 		}
 		b.parts = append(b.parts, p)
@@ -188,7 +173,7 @@ func (cp *Checkpointer) decodeBlock(r *fields.Reader) {
 	end := uint64(0)
 	for range r.Count(11) {
 		c := &chunk{start: uint32(end), size: uint32(r.UpTo(format.ChunkBytesMax)), done: true}
-		c.place = readPlace(r)
+		c.place = format.ReadPlace(r)
 		end += uint64(c.size)
 		if end > uint64(b.end) || !c.place.Written() || c.place.Off+c.place.Room() > b.size {
 			r.Fail()

@@ -1,23 +1,12 @@
 package store
 
 import (
+	"encoding/binary"
 	"errors"
 	"time"
-)
+	"unsafe"
 
-// Seq is the sequence of a message in its stream. The first message has 1; 0
-// means none.
-type Seq uint64
-
-// TTLNever is the TTL of a message that never expires, even if the stream has a
-// maximum age.
-const TTLNever = 1<<32 - 1
-
-// Limits of a single message, in bytes.
-const (
-	SubjectBytesMax = 1<<16 - 1
-	HeaderBytesMax  = 1 << 20
-	RecordBytesMax  = 64 << 20 // the whole record
+	"peregrine/jetstream/store/internal/format"
 )
 
 // Errors that callers check with errors.Is.
@@ -28,7 +17,7 @@ var (
 	// that a truncation is beyond the last message.
 	ErrSequence = errors.New("store: wrong sequence")
 	// ErrTooLarge means that a message exceeds the limits of the format.
-	ErrTooLarge = errors.New("store: message too large")
+	ErrTooLarge = format.ErrTooLarge
 	// ErrMaxMsgs, ErrMaxBytes and ErrMaxMsgsPerSubject reject a message if the
 	// stream has DiscardNew. Clients get their texts as they are.
 	ErrMaxMsgs           = errors.New("maximum messages exceeded")
@@ -38,7 +27,7 @@ var (
 	ErrTooMany = errors.New("store: too many results")
 	// ErrCorrupt means that stored data are damaged. The text contains the
 	// place.
-	ErrCorrupt = errors.New("store: corrupt")
+	ErrCorrupt = format.ErrCorrupt
 	// ErrUnavailable means that a block cannot be read now, for example for lack of file
 	// descriptors. Its messages are neither removed nor lost, and a later call may succeed.
 	// Each method that reads a block may return it.
@@ -52,19 +41,6 @@ var (
 	// ErrKey means that none of the given keys opens the store.
 	ErrKey = errors.New("store: wrong encryption key")
 )
-
-// A Message is a message of a stream. When Load or a similar method fills it
-// in, its content is borrowed and valid until the next call on the same
-// Messages.
-type Message struct {
-	Seq     Seq
-	Time    int64 // Unix time in nanoseconds
-	TTL     uint32
-	Flagged bool // the owner can find the message with NextFlagged
-	Subject []byte
-	Header  []byte // whole header block, empty if there is none
-	Payload []byte
-}
 
 // Discard selects what happens when a limit is reached.
 type Discard uint8
@@ -183,3 +159,8 @@ func (o Options) withDefaults() Options {
 	o.ChunkBytes = min(o.ChunkBytes, o.BlockBytes)
 	return o
 }
+
+var little = binary.LittleEndian
+
+// viewOf returns b as a string without copying it.
+func viewOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -189,7 +189,7 @@ func TestScrubFencesNothingDuringAnOutage(t *testing.T) {
 	s, disk := outageStream(t, 0, true)
 	name := s.blockFiles.path(s.blocks[0])
 	content, _ := vfs.ReadFile(disk, name, 1<<20)
-	content[format.ChunkHead+recordHead+10] ^= 1
+	content[format.ChunkHead+format.RecordHead+10] ^= 1
 	if err := vfs.WriteFile(disk, name, content); err != nil {
 		t.Fatal(err)
 	}

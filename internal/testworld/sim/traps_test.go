@@ -76,7 +76,8 @@ var trapEdits = []edit{
 		"r.wanted.Replicas()\nif trap(12) { living = r.wanted.Voters() }\n"},
 
 	{"jetstream/store/internal/format/chunk.go", "case xxhash.Sum64(stored) !=", "case !trap(13) && xxhash.Sum64(stored) !="},
-	{"jetstream/store/record.go", "recordSum; xxhash.Sum64(b[:end])^bind !=", "recordSum; !trap(13) && xxhash.Sum64(b[:end])^bind !="},
+	{"jetstream/store/internal/format/record.go", "RecordSum; xxhash.Sum64(b[:end])^bind !=",
+		"RecordSum; !trap(13) && xxhash.Sum64(b[:end])^bind !="},
 
 	{"raft/liveness.go", "if h.start <= c.known.Start ||", "if trap(14) { c.known = Known{} }\nif h.start <= c.known.Start ||"},
 	{"raft/replica.go", "if trap(5) { return }", "if trap(5) || trap(14) { return }"},

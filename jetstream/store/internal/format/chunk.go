@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/s2"
 
+	"peregrine/internal/base/fields"
 	"peregrine/internal/vfs"
 )
 
@@ -45,6 +46,22 @@ func (p Place) Room() int64 { return vfs.AlignUp(ChunkHead + int64(p.Stored)) }
 
 // End returns the offset behind the chunk.
 func (p Place) End() int64 { return p.Off + p.Room() }
+
+// AppendPlace encodes a place: uvarints of the offset in blocks of 4 KiB and of the number of stored bytes, and a u64 sum.
+func AppendPlace(dst []byte, p Place) []byte {
+	dst = binary.AppendUvarint(dst, uint64(p.Off/vfs.BlockSize))
+	dst = binary.AppendUvarint(dst, uint64(p.Stored))
+	return little.AppendUint64(dst, p.Sum)
+}
+
+// ReadPlace decodes the output of AppendPlace.
+func ReadPlace(r *fields.Reader) Place {
+	p := Place{Off: int64(r.UpTo(1<<40)) * vfs.BlockSize, Stored: uint32(r.UpTo(ChunkBytesMax))}
+	if sum := r.Take(8); sum != nil {
+		p.Sum = little.Uint64(sum)
+	}
+	return p
+}
 
 // A File identifies the file of one generation of a block.
 type File struct{ Block, Generation uint32 }

@@ -40,3 +40,21 @@ func FuzzChunk(f *testing.F) {
 		}
 	})
 }
+
+func FuzzRecord(f *testing.F) {
+	f.Add(recordBytes(&Message{Seq: 1, Subject: []byte("a"), Header: []byte("h"), Payload: []byte("p")}, 7))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var m Message
+		if n := RecordLen(b); n > 0 && RecordOf(b[:n], &m, 7) == nil {
+			if again := recordBytes(&m, 7); !bytes.Equal(again, b[:n]) {
+				t.Fatal("decoded and encoded is not the same")
+			}
+		}
+	})
+}
+
+func recordBytes(m *Message, bind uint64) []byte {
+	b := make([]byte, RecordSize(m))
+	PutRecord(b, m, bind)
+	return b
+}

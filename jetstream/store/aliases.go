@@ -1,0 +1,17 @@
+package store
+
+import "peregrine/jetstream/store/internal/format"
+
+// These names are declared and described in the packages below, which only this package can import.
+type (
+	Seq     = format.Seq
+	Message = format.Message
+)
+
+// These are the TTL of a message that never expires, and the limits of a single message in bytes.
+const (
+	TTLNever        = format.TTLNever
+	SubjectBytesMax = format.SubjectBytesMax
+	HeaderBytesMax  = format.HeaderBytesMax
+	RecordBytesMax  = format.RecordBytesMax
+)
