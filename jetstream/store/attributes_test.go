@@ -2,14 +2,13 @@ package store
 
 import (
 	"encoding/json"
-	"errors"
 	"maps"
 	"math/rand/v2"
-	"reflect"
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/consumerstate"
 )
 
 // The attributes are the same after a crash at any moment, and in each kind of copy.
@@ -91,24 +90,9 @@ func TestOnlyAttributesChangeTheFormat(t *testing.T) {
 		}
 		c.Checkpoint()
 		kind, _ := c.AppendRecord(nil)
-		if old := value == nil; (kind == logConsumerWhole) != old || (c.next.version == consumerVersion) != old {
+		if old := value == nil; (kind == consumerstate.Kind(&ConsumerChange{}, true)) != old ||
+			(c.next.version == consumerstate.VersionMin) != old {
 			t.Errorf("value %v: record of kind %d, file of version %d", value, kind, c.next.version)
 		}
 	}
-}
-
-func FuzzAttributes(f *testing.F) {
-	f.Add(appendChange(nil, &ConsumerChange{Attributes: []Attribute{{"a", []byte("b")}, {"c", nil}, {"", []byte{}}}}))
-	f.Fuzz(func(t *testing.T, record []byte) {
-		if err := new(Attribute).UnmarshalText(record); err != nil && !errors.Is(err, ErrCorrupt) {
-			t.Fatal(err)
-		}
-		c, again := NewMemoryConsumer(nil), NewMemoryConsumer(nil)
-		if c.Replay(logAttributes, record) != nil {
-			return
-		}
-		if err := again.Replay(c.AppendRecord(nil)); err != nil || !reflect.DeepEqual(c.Attributes(), again.Attributes()) {
-			t.Fatalf("%v: %q has become %q", err, c.Attributes(), again.Attributes())
-		}
-	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/consumerstate"
 )
 
 // A ConsumerState stores the state of one consumer. Logging, checkpoints and recovery
@@ -18,7 +19,6 @@ import (
 // owns it.
 type ConsumerState struct {
 	consumerContent
-	edits *consumerEdits // changes that are not logged yet; nil: none
 
 	files      *Files // Dir is the folder with the two files; shared with other consumers
 	name       string
@@ -33,6 +33,9 @@ type ConsumerState struct {
 	stale      bool // the files have an old key or differ, so they need a checkpoint
 	scratch    []byte
 }
+
+// consumerContent keeps the embedded field private.
+type consumerContent = consumerstate.State
 
 const (
 	magicConsumer = 0x43534750 // "PGSC"
@@ -126,23 +129,19 @@ func (c *ConsumerState) names() [2]string {
 	return [2]string{base + ".a", base + ".b"}
 }
 
-// Delivered returns the sequence of the last delivery and that of the newest
-// delivered message.
-func (c *ConsumerState) Delivered() Position { return c.delivered }
+// Commit logs the changes since the last Commit as one record. Without changes it logs nothing. Errors: ErrStopped.
+func (c *ConsumerState) Commit() error {
+	if c.stopped != nil {
+		return c.stopped
+	}
+	consumerstate.Commit(&c.consumerContent, c.log)
+	return nil
+}
 
-// AckFloor returns the delivery and the message up to which everything is
-// settled.
-func (c *ConsumerState) AckFloor() Position { return c.floor }
-
-// Pending returns a pending message, or false if seq is not pending.
-func (c *ConsumerState) Pending(seq Seq) (PendingMessage, bool) { return c.pending.get(seq) }
-
-// NumPending returns the number of pending messages.
-func (c *ConsumerState) NumPending() int { return c.pending.live }
-
-// AllPending appends the pending messages to out, ordered by sequence.
-func (c *ConsumerState) AllPending(out []PendingMessage) []PendingMessage {
-	return slices.AppendSeq(slices.Grow(out, c.pending.live), c.pending.all)
+// Replace gives the consumer a result of Whole as its state, and commits that. Errors: ErrStopped.
+func (c *ConsumerState) Replace(whole *ConsumerChange) error {
+	consumerstate.Replace(&c.consumerContent, whole)
+	return c.Commit()
 }
 
 // Apply changes the state and logs the change, after the changes that are not
@@ -151,10 +150,10 @@ func (c *ConsumerState) Apply(ch *ConsumerChange) error {
 	if err := c.Commit(); err != nil {
 		return err
 	}
-	c.apply(ch)
+	consumerstate.Apply(&c.consumerContent, ch)
 	if c.log != nil {
-		c.scratch = appendChange(c.scratch[:0], ch)
-		c.log.Append(ch.kind(false), c.scratch, nil)
+		c.scratch = consumerstate.AppendChange(c.scratch[:0], ch)
+		c.log.Append(consumerstate.Kind(ch, false), c.scratch, nil)
 	}
 	return nil
 }
@@ -193,7 +192,7 @@ func (c *ConsumerState) decode(b []byte) error {
 	if end < consumerHead || little.Uint32(b) != magicConsumer || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) {
 		return ErrCorrupt
 	}
-	if version := little.Uint16(b[4:]); version < consumerVersion || version > consumerVersionMax {
+	if version := little.Uint16(b[4:]); version < consumerstate.VersionMin || version > consumerstate.VersionMax {
 		return fmt.Errorf("%w: format %d", ErrVersion, version)
 	}
 	c.generation, c.position = little.Uint64(b[8:]), little.Uint64(b[16:])
@@ -207,10 +206,10 @@ func (c *ConsumerState) decode(b []byte) error {
 		c.stale = len(c.files.Keys) > 0
 	}
 	var ch ConsumerChange
-	if !ch.decode(body) {
+	if !consumerstate.Decode(&ch, body) {
 		return ErrCorrupt
 	}
-	c.apply(&ch)
+	consumerstate.Apply(&c.consumerContent, &ch)
 	return nil
 }
 
@@ -236,7 +235,7 @@ func (c *ConsumerState) Checkpoint() {
 		return
 	}
 	whole := c.Whole()
-	cp := &consumerCheckpoint{version: whole.version(), body: appendChange(nil, &whole)}
+	cp := &consumerCheckpoint{version: consumerstate.Version(&whole), body: consumerstate.AppendChange(nil, &whole)}
 	if c.log != nil {
 		cp.position = c.log.End()
 	}

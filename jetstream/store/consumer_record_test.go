@@ -38,15 +38,3 @@ func TestWholeStateSurvivesLogAndFiles(t *testing.T) {
 		check("the files", opened, errors.Join(err, c.Stopped()))
 	}
 }
-
-func TestWholeStateIsCompared(t *testing.T) {
-	whole := full.Struct[ConsumerChange]()
-	if !whole.Equal(new(full.Struct[ConsumerChange]())) {
-		t.Error("equal states differ")
-	}
-	for _, field := range reflect.VisibleFields(reflect.TypeOf(whole)) {
-		if whole.Equal(new(full.Struct[ConsumerChange](field.Name))) {
-			t.Errorf("Equal ignores %s", field.Name)
-		}
-	}
-}

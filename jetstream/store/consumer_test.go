@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/consumerstate"
 )
 
 // A consumer's state is the same after a crash at any moment.
@@ -44,7 +45,7 @@ func TestConsumerModel(t *testing.T) {
 			for range r.IntN(4) {
 				ch.Delivered.Delivery++
 				ch.Delivered.Stream += Seq(r.IntN(3))
-				p := PendingMessage{ch.Delivered.Stream, ch.Delivered.Delivery, r.Int64(), r.Uint32N(5)}
+				p := PendingMessage{Stream: ch.Delivered.Stream, Delivery: ch.Delivered.Delivery, Time: r.Int64(), Deliveries: r.Uint32N(5)}
 				ch.Pending = append(ch.Pending, p)
 				model[p.Stream] = p
 			}
@@ -52,7 +53,7 @@ func TestConsumerModel(t *testing.T) {
 				seq := Seq(r.Uint64N(uint64(ch.Delivered.Stream) + 1))
 				ch.Settled = append(ch.Settled, seq)
 				delete(model, seq)
-				ch.AckFloor = Position{DeliverySeq(seq), seq}
+				ch.AckFloor = Position{Delivery: DeliverySeq(seq), Stream: seq}
 			}
 			at = ch
 			if step%2 == 0 {
@@ -141,7 +142,7 @@ func TestConsumerCommitAllocates(t *testing.T) {
 			c.Put(PendingMessage{Stream: seq, Delivery: DeliverySeq(seq), Time: 1e18, Deliveries: 1})
 			c.Settle(seq - min(seq, 100))
 		}
-		c.Stand(Position{DeliverySeq(seq), seq}, Position{})
+		c.Stand(Position{Delivery: DeliverySeq(seq), Stream: seq}, Position{})
 		if err := c.Commit(); err != nil {
 			t.Fatal(err)
 		}
@@ -172,7 +173,8 @@ func TestConsumerCorruption(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Apply(&ConsumerChange{Delivered: Position{3, 4}, Pending: []PendingMessage{{4, 3, 1, 1}}})
+	c.Apply(&ConsumerChange{Delivered: Position{Delivery: 3, Stream: 4},
+		Pending: []PendingMessage{{Stream: 4, Delivery: 3, Time: 1, Deliveries: 1}}})
 	c.Checkpoint()
 	log.committed = log.End()
 	j := c.Work()
@@ -201,10 +203,11 @@ func TestConsumerCorruption(t *testing.T) {
 }
 
 func FuzzConsumerReplay(f *testing.F) {
-	ch := ConsumerChange{Delivered: Position{3, 4}, Pending: []PendingMessage{{4, 3, -1, 1}}, Settled: []Seq{1, 2}}
-	f.Add(appendChange(nil, &ch))
+	ch := ConsumerChange{Delivered: Position{Delivery: 3, Stream: 4},
+		Pending: []PendingMessage{{Stream: 4, Delivery: 3, Time: -1, Deliveries: 1}}, Settled: []Seq{1, 2}}
+	f.Add(consumerstate.AppendChange(nil, &ch))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		NewMemoryConsumer(nil).Replay(logConsumer, b)
+		NewMemoryConsumer(nil).Replay(consumerstate.Kind(&ch, false), b)
 		c := NewMemoryConsumer(nil)
 		c.decode(b)
 	})

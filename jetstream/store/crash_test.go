@@ -338,7 +338,7 @@ func consumerScenario(lose bool, skip func(vfs.Call) bool) error {
 			if err != nil {
 				break
 			}
-			told = Position{DeliverySeq(100 * round), Seq(100 * round)}
+			told = Position{Delivery: DeliverySeq(100 * round), Stream: Seq(100 * round)}
 			change := ConsumerChange{Delivered: told}
 			for i := range 100 { // more than a sector
 				change.Pending = append(change.Pending, PendingMessage{Stream: told.Stream - Seq(i), Delivery: told.Delivery - DeliverySeq(i), Time: int64(round), Deliveries: 1})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"peregrine/jetstream/store/internal/consumerstate"
 	"peregrine/jetstream/store/internal/format"
 )
 
@@ -12,8 +13,8 @@ import (
 // payload may be invalid. The checksum of a message is not checked.
 func DescribeRecord(kind uint8, payload []byte) string {
 	var ch ConsumerChange
-	if isConsumerRecord(kind) && ch.decode(payload) {
-		return ch.describe()
+	if consumerstate.IsRecord(kind) && consumerstate.Decode(&ch, payload) {
+		return consumerstate.Describe(&ch)
 	}
 	switch kind {
 	case logMessage:

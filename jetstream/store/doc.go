@@ -63,6 +63,9 @@
 //
 // A stream in memory has only the parts of Queries and Writer. Every read of a block goes through a blockSource (blockfolder.go).
 //
+// Below the layers, internal/format has records and chunks, and internal/consumerstate has a consumer's state without its files.
+// aliases.go declares their public types, so other packages import only this one.
+//
 // # Reading
 //
 // The page cache is the cache of stored bytes. The heap has only the newest chunks, popular ones, and those that were costly to decode.
@@ -112,8 +115,8 @@
 //	chunk    │ head 64 │ payload, compressed, encrypted │ zeros to 4 KiB │
 //	record   │ head 32 │ subject │ header │ payload │ sum │
 //
-// The file of a consumer has version 2 while its state has attributes, see attributes.go. The state of a stream has version 2 while
-// it has losses, see losses_record.go.
+// The file of a consumer has version 2 while its state has attributes, see internal/consumerstate. The state of a stream has
+// version 2 while it has losses, see losses_record.go.
 //
 // The head of a chunk has block, generation and codec, and sums of itself, of its place in
 // the file and of its payload. So a stale or misdirected chunk is noticed. Compaction
@@ -148,8 +151,8 @@
 //     attribute and does not act on it.
 //
 // A new field changes the stored format: it needs a new kind of record and a new version of the file, all in
-// consumer_record.go. A field of PendingMessage also needs room in pending_set.go. The tests named TestWholeState* set
-// every field by reflection, and fail where a copy loses one.
+// internal/consumerstate/record.go. A field of PendingMessage also needs room in pending_set.go there. The tests named
+// TestWholeState* set every field by reflection, and fail where a copy loses one.
 //
 // # Replicas
 //

@@ -63,7 +63,7 @@ func InspectConsumer(f Files, name string) (*ConsumerInspection, error) {
 	for _, c := range good {
 		if c.generation >= in.Generation {
 			in.Generation, in.Position = c.generation, c.position
-			in.Delivered, in.AckFloor, in.Pending = c.delivered, c.floor, c.AllPending(nil)
+			in.Delivered, in.AckFloor, in.Pending = c.Delivered(), c.AckFloor(), c.AllPending(nil)
 		}
 	}
 	return in, nil

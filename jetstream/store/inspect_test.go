@@ -218,7 +218,7 @@ func TestInspectConsumer(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 3 {
-			p := Position{DeliverySeq(i + 1), Seq(i + 1)}
+			p := Position{Delivery: DeliverySeq(i + 1), Stream: Seq(i + 1)}
 			if err := c.Apply(&ConsumerChange{Delivered: p, Pending: []PendingMessage{{Stream: p.Stream, Delivery: p.Delivery}}}); err != nil {
 				t.Fatal(err)
 			}
@@ -228,7 +228,7 @@ func TestInspectConsumer(t *testing.T) {
 			c.Finish(j)
 		}
 		in, err := InspectConsumer(f, "c")
-		if err != nil || len(in.Findings) > 0 || in.Delivered != (Position{3, 3}) || len(in.Pending) != 3 {
+		if err != nil || len(in.Findings) > 0 || in.Delivered != (Position{Delivery: 3, Stream: 3}) || len(in.Pending) != 3 {
 			t.Fatalf("%+v, %v", in, err)
 		}
 		e, err := disk.Stat("c.a")

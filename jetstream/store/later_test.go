@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/internal/vfs"
+	"peregrine/jetstream/store/internal/consumerstate"
 )
 
 // An intact file of another version is no damage, and its twin does not stand in for it: the twin may be older.
@@ -25,7 +26,8 @@ func TestFilesOfALaterVersion(t *testing.T) {
 	}
 
 	c := NewConsumer(nil, &files, "c")
-	content, err := c.encode(&consumerCheckpoint{version: consumerVersion, body: appendChange(nil, &ConsumerChange{})}, 1)
+	body := consumerstate.AppendChange(nil, &ConsumerChange{})
+	content, err := c.encode(&consumerCheckpoint{version: consumerstate.VersionMin, body: body}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

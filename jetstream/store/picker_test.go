@@ -4,13 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"runtime"
-	"slices"
 	"testing"
 
-	"peregrine/internal/testworld/seeds"
 	"peregrine/internal/vfs"
 )
 
@@ -157,47 +154,6 @@ func TestPrefetchBlock(t *testing.T) {
 	f(3*prefetchAfter, 1<<20, 0)
 	f(prefetchAfter-1, 1<<30, 0)
 	f(3*prefetchAfter, 1<<30, 1)
-}
-
-// The pending messages of a consumer behave like a map.
-func TestPendingSet(t *testing.T) {
-	seeds.Each(t, 10, func(t *testing.T, seed uint64) {
-		r := rand.New(rand.NewPCG(seed, 0))
-		c, want, last := NewMemoryConsumer(nil), map[Seq]PendingMessage{}, Seq(50)
-		for step := range 2000 {
-			seq := last - Seq(r.IntN(50))
-			switch op := r.IntN(20); {
-			case op < 8:
-				if op > 0 {
-					last += Seq(1 + r.IntN(1+int(seed%3)))
-					seq = last
-				}
-				want[seq] = PendingMessage{Stream: seq, Delivery: DeliverySeq(step), Time: r.Int64(), Deliveries: r.Uint32N(3)}
-				c.Put(want[seq])
-			case op < 17:
-				if _, ok := want[seq]; c.Settle(seq) != ok {
-					t.Fatalf("settling %d does not return %t", seq, ok)
-				}
-				delete(want, seq)
-			case op == 17:
-				c.Each(func(p PendingMessage) bool { return p.Stream > seq || c.Settle(p.Stream) })
-				maps.DeleteFunc(want, func(s Seq, _ PendingMessage) bool { return s <= seq })
-			case op == 18:
-				c.Shrink()
-			default:
-				c.Commit()
-			}
-			all := c.AllPending(nil)
-			for i, seq := range slices.Sorted(maps.Keys(want)) {
-				if p, ok := c.Pending(seq); !ok || p != want[seq] || len(all) != len(want) || all[i] != p {
-					t.Fatalf("step %d: %+v instead of %+v, %d of %d", step, p, want[seq], len(all), len(want))
-				}
-			}
-			if c.NumPending() != len(want) {
-				t.Fatalf("step %d: %d are pending instead of %d", step, c.NumPending(), len(want))
-			}
-		}
-	})
 }
 
 // miscounted returns by how much the size of the cache exceeds that of the chunks in it. A

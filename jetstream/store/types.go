@@ -37,7 +37,7 @@ var (
 	ErrStopped = errors.New("store: stopped")
 	// ErrVersion means that a record or a file is intact, but has a kind or a version that this release does not know. It is
 	// never damage.
-	ErrVersion = errors.New("written by a later version of Peregrine")
+	ErrVersion = format.ErrVersion
 	// ErrKey means that none of the given keys opens the store.
 	ErrKey = errors.New("store: wrong encryption key")
 )
@@ -110,23 +110,6 @@ type State struct {
 	LastTime   int64 // time of the last stored message, 0 if there never was one
 	Subjects   int
 	NumDeleted uint64 // number of missing messages between First and Last
-}
-
-// A Log gives a store access to the commit log: it is the shard's batch for one
-// owner.
-type Log interface {
-	// Append adds a record that consists of head and body. head is borrowed
-	// until Append returns, body until the shard passes the batch to the commit
-	// log.
-	Append(kind uint8, head, body []byte)
-	// End returns the position after the last appended record.
-	End() uint64
-	// Committed returns the position up to which all records are durable.
-	Committed() uint64
-	// Need tells the log that records before position are no longer needed.
-	Need(position uint64)
-	// AssertionFailed reports that a failed assertion has stopped a Messages.
-	AssertionFailed(err error)
 }
 
 // Options of a stream. Except for Limits, they cannot change while the stream

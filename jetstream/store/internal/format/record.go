@@ -29,7 +29,11 @@ const (
 var (
 	ErrTooLarge = errors.New("store: message too large")
 	ErrCorrupt  = errors.New("store: corrupt")
+	ErrVersion  = errors.New("written by a later version of Peregrine")
 )
+
+// UnknownRecord returns the error for a log record of an unknown kind.
+func UnknownRecord(kind uint8) error { return fmt.Errorf("%w: a record of kind %d", ErrVersion, kind) }
 
 // A Message is a message of a stream. When Load or a similar method fills it
 // in, its content is borrowed and valid until the next call on the same
@@ -62,6 +66,22 @@ func Deadline(m *Message) (int64, bool) {
 		return 0, false
 	}
 	return nanos.Add(m.Time, int64(m.TTL)*1e9), true
+}
+
+// A Log gives a store access to the commit log: it is the shard's batch for one owner.
+type Log interface {
+	// Append adds a record that consists of head and body. head is borrowed
+	// until Append returns, body until the shard passes the batch to the commit
+	// log.
+	Append(kind uint8, head, body []byte)
+	// End returns the position after the last appended record.
+	End() uint64
+	// Committed returns the position up to which all records are durable.
+	Committed() uint64
+	// Need tells the log that records before position are no longer needed.
+	Need(position uint64)
+	// AssertionFailed reports that a failed assertion has stopped a Messages.
+	AssertionFailed(err error)
 }
 
 // These are the sizes of the fixed parts of a record, and its flags.

@@ -1,4 +1,4 @@
-package store
+package consumerstate
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"peregrine/internal/base/fields"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // An Attribute is a part of a consumer's state that only its owner understands. It is logged, replicated and checkpointed
@@ -28,7 +29,7 @@ func (a *Attribute) UnmarshalText(text []byte) error {
 	r := &fields.Reader{Rest: b}
 	list := readAttributes(r, nil)
 	if err != nil || !r.Done() || len(list) != 1 {
-		return ErrCorrupt
+		return format.ErrCorrupt
 	}
 	*a = list[0]
 	return nil
@@ -44,7 +45,7 @@ type attributeTable struct {
 const attributeOverhead = 8
 
 // Attribute returns the value of an attribute, or nil. The caller must not change it.
-func (c *ConsumerState) Attribute(key string) []byte {
+func (c *State) Attribute(key string) []byte {
 	if c.attributes == nil {
 		return nil
 	}
@@ -52,7 +53,7 @@ func (c *ConsumerState) Attribute(key string) []byte {
 }
 
 // SetAttribute stores a value, which must not change afterwards. nil removes the attribute. Commit logs the changes in their order.
-func (c *ConsumerState) SetAttribute(key string, value []byte) {
+func (c *State) SetAttribute(key string, value []byte) {
 	if !c.setAttribute(key, value) {
 		return
 	}
@@ -64,7 +65,7 @@ func (c *ConsumerState) SetAttribute(key string, value []byte) {
 }
 
 // setAttribute returns false if there was nothing to remove.
-func (c *ConsumerState) setAttribute(key string, value []byte) bool {
+func (c *State) setAttribute(key string, value []byte) bool {
 	old := c.Attribute(key)
 	if old == nil && value == nil {
 		return false
@@ -89,7 +90,7 @@ func (c *ConsumerState) setAttribute(key string, value []byte) bool {
 }
 
 // Attributes returns all attributes, ordered by key.
-func (c *ConsumerState) Attributes() []Attribute {
+func (c *State) Attributes() []Attribute {
 	if c.attributes == nil {
 		return nil
 	}
@@ -101,7 +102,7 @@ func (c *ConsumerState) Attributes() []Attribute {
 }
 
 // AttributeBytes returns about the size that the attributes have in a checkpoint.
-func (c *ConsumerState) AttributeBytes() int {
+func (c *State) AttributeBytes() int {
 	if c.attributes == nil {
 		return 0
 	}

@@ -1,4 +1,4 @@
-package store
+package consumerstate
 
 import (
 	"bytes"
@@ -9,10 +9,11 @@ import (
 	"slices"
 
 	"peregrine/internal/base/fields"
+	"peregrine/jetstream/store/internal/format"
 )
 
 // This file has the pieces of a consumer's state, and all code that copies, compares or encodes them one by one.
-// doc.go says how to add a piece.
+// The doc.go of package store says how to add a piece.
 
 // A DeliverySeq counts a consumer's deliveries.
 type DeliverySeq uint64
@@ -20,47 +21,54 @@ type DeliverySeq uint64
 // A Position is a delivery: its own sequence and that of the message.
 type Position struct {
 	Delivery DeliverySeq
-	Stream   Seq
+	Stream   format.Seq
 }
 
 // A PendingMessage is a delivered message without an acknowledgement.
 type PendingMessage struct {
-	Stream     Seq
+	Stream     format.Seq
 	Delivery   DeliverySeq // sequence of the last delivery
 	Time       int64       // time of the last delivery, Unix nanoseconds
 	Deliveries uint32
 }
 
-// A ConsumerChange is one change of a consumer: its new positions, the messages
+// A Change is one change of a consumer: its new positions, the messages
 // that became pending or were delivered again, and the messages that are no
 // longer pending. The change that leads from an empty state to a state is the whole state, see Whole.
-type ConsumerChange struct {
+type Change struct {
 	Delivered Position
 	AckFloor  Position
 	Pending   []PendingMessage
-	Settled   []Seq
+	Settled   []format.Seq
 	// Attributes has those that were set or removed.
 	Attributes []Attribute `json:",omitempty"`
 }
 
-// consumerContent has the pieces of a ConsumerChange in the form that a ConsumerState works with.
-type consumerContent struct {
+// A State has the pieces of a Change in the form that a consumer works with. The zero value is empty.
+type State struct {
 	delivered  Position
 	floor      Position
 	pending    pendingSet
 	attributes *attributeTable
+	edits      *consumerEdits // changes that are not logged yet; nil: none
 }
+
+// Delivered returns the sequence of the last delivery and that of the newest delivered message.
+func (c *State) Delivered() Position { return c.delivered }
+
+// AckFloor returns the delivery and the message up to which everything is settled.
+func (c *State) AckFloor() Position { return c.floor }
 
 // Whole returns the whole state. Every copy of a consumer goes through Whole and Replace.
-func (c *ConsumerState) Whole() ConsumerChange { return c.whole(nil) }
+func (c *State) Whole() Change { return c.whole(nil) }
 
 // whole is Whole with memory for the pending messages.
-func (c *ConsumerState) whole(room []PendingMessage) ConsumerChange {
-	return ConsumerChange{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(room[:0]), Attributes: c.Attributes()}
+func (c *State) whole(room []PendingMessage) Change {
+	return Change{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(room[:0]), Attributes: c.Attributes()}
 }
 
-// Replace gives the consumer a result of Whole as its state, and commits that. Errors: ErrStopped.
-func (c *ConsumerState) Replace(whole *ConsumerChange) error {
+// Replace gives the consumer a result of Whole as its state. Commit logs that.
+func Replace(c *State, whole *Change) {
 	c.Clear()
 	for _, a := range c.Attributes() {
 		c.SetAttribute(a.Key, nil)
@@ -73,26 +81,24 @@ func (c *ConsumerState) Replace(whole *ConsumerChange) error {
 		c.SetAttribute(a.Key, a.Value)
 	}
 	c.Stand(whole.Delivered, whole.AckFloor)
-	return c.Commit()
 }
 
 // Equal reports whether two changes have the same pieces, in the same order.
-func (ch *ConsumerChange) Equal(other *ConsumerChange) bool {
-	return bytes.Equal(appendChange(nil, ch), appendChange(nil, other))
+func (ch *Change) Equal(other *Change) bool {
+	return bytes.Equal(AppendChange(nil, ch), AppendChange(nil, other))
 }
 
-// AppendRecord appends a log record with the whole state to dst. Replay of that record gives any
-// consumer the same state.
-func (c *ConsumerState) AppendRecord(dst []byte) (kind uint8, record []byte) {
+// AppendRecord appends a log record with the whole state to dst. Replay of that record gives any consumer the same state.
+func (c *State) AppendRecord(dst []byte) (kind uint8, record []byte) {
 	e := spareEdits.Get().(*consumerEdits)
 	defer e.release()
 	whole := c.whole(e.change.Pending)
 	e.change.Pending = whole.Pending // the pool keeps the memory
-	return whole.kind(true), appendChange(dst, &whole)
+	return Kind(&whole, true), AppendChange(dst, &whole)
 }
 
 // changeOf returns the change that the edits have made. The result is a part of e.
-func (c *ConsumerState) changeOf(e *consumerEdits) *ConsumerChange {
+func (c *State) changeOf(e *consumerEdits) *Change {
 	slices.Sort(e.seqs)
 	ch := &e.change
 	ch.Delivered = c.delivered
@@ -112,11 +118,12 @@ func (c *ConsumerState) changeOf(e *consumerEdits) *ConsumerChange {
 }
 
 // reset empties a change, and keeps the memory of its lists of messages.
-func (ch *ConsumerChange) reset() {
-	*ch = ConsumerChange{Pending: ch.Pending[:0], Settled: ch.Settled[:0]}
+func (ch *Change) reset() {
+	*ch = Change{Pending: ch.Pending[:0], Settled: ch.Settled[:0]}
 }
 
-func (c *ConsumerState) apply(ch *ConsumerChange) {
+// Apply makes a change without collecting it for Commit.
+func Apply(c *State, ch *Change) {
 	c.delivered, c.floor = ch.Delivered, ch.AckFloor
 	for _, p := range ch.Pending {
 		c.pending.put(p)
@@ -134,25 +141,25 @@ func (c *ConsumerState) apply(ch *ConsumerChange) {
 }
 
 // Replay applies a record of the log. Errors: ErrCorrupt, ErrVersion.
-func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
-	if !isConsumerRecord(kind) {
-		return unknownRecord(kind)
+func (c *State) Replay(kind uint8, payload []byte) error {
+	if !IsRecord(kind) {
+		return format.UnknownRecord(kind)
 	}
 	e := spareEdits.Get().(*consumerEdits)
 	defer e.release()
 	ch := &e.change
 	whole := kind == logConsumerWhole || kind == logAttributesWhole
-	if !ch.decode(payload) || ch.kind(whole) != kind {
-		return ErrCorrupt
+	if !Decode(ch, payload) || Kind(ch, whole) != kind {
+		return format.ErrCorrupt
 	}
 	if whole {
-		c.consumerContent = consumerContent{}
+		*c = State{edits: c.edits}
 	}
-	c.apply(ch)
+	Apply(c, ch)
 	return nil
 }
 
-// These are the kinds of a consumer's log records, see appendChange.
+// These are the kinds of a consumer's log records, see AppendChange.
 const (
 	logConsumer        = 32 + iota
 	logConsumerWhole   // the record has the whole state
@@ -160,8 +167,8 @@ const (
 	logAttributesWhole // logConsumerWhole with attributes
 )
 
-// kind returns the kind of the change's record. whole means that it has the whole state.
-func (ch *ConsumerChange) kind(whole bool) uint8 {
+// Kind returns the kind of a change's record. whole means that it has the whole state.
+func Kind(ch *Change, whole bool) uint8 {
 	kind := uint8(logConsumer)
 	if len(ch.Attributes) > 0 {
 		kind = logAttributes
@@ -172,27 +179,28 @@ func (ch *ConsumerChange) kind(whole bool) uint8 {
 	return kind
 }
 
-func isConsumerRecord(kind uint8) bool { return kind >= logConsumer && kind <= logAttributesWhole }
+// IsRecord reports whether a log record of this kind belongs to a consumer.
+func IsRecord(kind uint8) bool { return kind >= logConsumer && kind <= logAttributesWhole }
 
 // These are the versions of a consumer's file.
 const (
-	consumerVersion    = 1
-	attributesVersion  = 2 // the state has attributes
-	consumerVersionMax = attributesVersion
+	VersionMin        = 1
+	attributesVersion = 2 // the state has attributes
+	VersionMax        = attributesVersion
 )
 
-// version returns the oldest version of a file that can hold a whole state.
-func (ch *ConsumerChange) version() uint16 {
+// Version returns the oldest version of a file that can hold a whole state.
+func Version(ch *Change) uint16 {
 	if len(ch.Attributes) > 0 {
 		return attributesVersion
 	}
-	return consumerVersion
+	return VersionMin
 }
 
-// appendChange encodes a change: uvarints of delivered and floor, then pending:
+// AppendChange encodes a change: uvarints of delivered and floor, then pending:
 // count, and for each message, delivery, time (zigzag), deliveries; then settled:
 // count and messages; then the attributes, if there are any.
-func appendChange(dst []byte, ch *ConsumerChange) []byte {
+func AppendChange(dst []byte, ch *Change) []byte {
 	for _, p := range []Position{ch.Delivered, ch.AckFloor} {
 		dst = binary.AppendUvarint(dst, uint64(p.Delivery))
 		dst = binary.AppendUvarint(dst, uint64(p.Stream))
@@ -214,20 +222,21 @@ func appendChange(dst []byte, ch *ConsumerChange) []byte {
 	return dst
 }
 
-func (ch *ConsumerChange) decode(b []byte) bool {
+// Decode reads the output of AppendChange into an empty change, and reports whether it is valid.
+func Decode(ch *Change, b []byte) bool {
 	r := &fields.Reader{Rest: b}
 	for _, p := range []*Position{&ch.Delivered, &ch.AckFloor} {
 		p.Delivery = DeliverySeq(r.Number())
-		p.Stream = Seq(r.Number())
+		p.Stream = format.Seq(r.Number())
 	}
 	for range r.Count(4) {
-		p := PendingMessage{Stream: Seq(r.Number()), Delivery: DeliverySeq(r.Number())}
+		p := PendingMessage{Stream: format.Seq(r.Number()), Delivery: DeliverySeq(r.Number())}
 		p.Time = r.Signed()
 		p.Deliveries = uint32(r.UpTo(math.MaxUint32))
 		ch.Pending = append(ch.Pending, p)
 	}
 	for range r.Count(1) {
-		ch.Settled = append(ch.Settled, Seq(r.Number()))
+		ch.Settled = append(ch.Settled, format.Seq(r.Number()))
 	}
 	if len(r.Rest) > 0 {
 		ch.Attributes = readAttributes(r, ch.Attributes)
@@ -236,8 +245,8 @@ func (ch *ConsumerChange) decode(b []byte) bool {
 	return r.Done()
 }
 
-// describe returns the change in words, for dumps.
-func (ch *ConsumerChange) describe() string {
+// Describe returns a change in words, for dumps.
+func Describe(ch *Change) string {
 	text := fmt.Sprintf("consumer delivered %d/%d, floor %d/%d, %d pending, %d settled", ch.Delivered.Delivery,
 		ch.Delivered.Stream, ch.AckFloor.Delivery, ch.AckFloor.Stream, len(ch.Pending), len(ch.Settled))
 	if len(ch.Attributes) > 0 {

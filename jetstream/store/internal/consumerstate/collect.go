@@ -1,14 +1,19 @@
-package store
+package consumerstate
 
-import "sync"
+import (
+	"math"
+	"sync"
+
+	"peregrine/jetstream/store/internal/format"
+)
 
 // consumerEdits are changes of a consumer that are not logged yet. All consumers share
 // them through a pool, so an idle consumer needs no memory for them.
 type consumerEdits struct {
-	cleared    bool        // all earlier pending messages were settled
-	seqs       []Seq       // messages that became pending or were settled, perhaps several times
-	attributes []Attribute // set or removed, likewise; the last change of a key counts
-	change     ConsumerChange
+	cleared    bool         // all earlier pending messages were settled
+	seqs       []format.Seq // messages that became pending or were settled, perhaps several times
+	attributes []Attribute  // set or removed, likewise; the last change of a key counts
+	change     Change
 	record     []byte
 }
 
@@ -20,7 +25,7 @@ var spareEdits = sync.Pool{New: func() any { return new(consumerEdits) }}
 //	Put, Settle, Stand, Clear, SetAttribute ─▶ state in memory ─▶ Commit ─▶ one record, then the mark
 
 // collect returns the changes since the last Commit.
-func (c *ConsumerState) collect() *consumerEdits {
+func (c *State) collect() *consumerEdits {
 	if c.edits == nil {
 		c.edits = spareEdits.Get().(*consumerEdits)
 	}
@@ -28,15 +33,14 @@ func (c *ConsumerState) collect() *consumerEdits {
 }
 
 // Put adds a pending message, or replaces an existing one.
-func (c *ConsumerState) Put(p PendingMessage) {
+func (c *State) Put(p PendingMessage) {
 	e := c.collect()
 	e.seqs = append(e.seqs, p.Stream)
 	c.pending.put(p)
 }
 
-// Settle removes a pending message. It returns false if the message was not
-// pending.
-func (c *ConsumerState) Settle(seq Seq) bool {
+// Settle removes a pending message. It returns false if the message was not pending.
+func (c *State) Settle(seq format.Seq) bool {
 	if !c.pending.remove(seq) {
 		return false
 	}
@@ -46,7 +50,7 @@ func (c *ConsumerState) Settle(seq Seq) bool {
 }
 
 // Stand sets the positions of the last delivery and of the ack floor.
-func (c *ConsumerState) Stand(delivered, floor Position) {
+func (c *State) Stand(delivered, floor Position) {
 	if c.delivered != delivered || c.floor != floor {
 		c.collect()
 		c.delivered, c.floor = delivered, floor
@@ -54,7 +58,7 @@ func (c *ConsumerState) Stand(delivered, floor Position) {
 }
 
 // Clear removes all pending messages.
-func (c *ConsumerState) Clear() {
+func (c *State) Clear() {
 	if c.pending.live > 0 {
 		e := c.collect()
 		e.cleared = true
@@ -63,9 +67,8 @@ func (c *ConsumerState) Clear() {
 	}
 }
 
-// Each calls visit for each pending message, in no particular order, until visit
-// returns false. visit may settle that message.
-func (c *ConsumerState) Each(visit func(PendingMessage) bool) {
+// Each calls visit for each pending message, in no particular order, until visit returns false. visit may settle that message.
+func (c *State) Each(visit func(PendingMessage) bool) {
 	for p := range c.pending.all {
 		if !visit(p) {
 			return
@@ -73,23 +76,22 @@ func (c *ConsumerState) Each(visit func(PendingMessage) bool) {
 	}
 }
 
-// Commit logs the changes since the last Commit as
-// one record. Without changes it logs nothing. Errors: ErrStopped.
-func (c *ConsumerState) Commit() error {
+// Commit logs the changes since the last Commit as one record. Without changes it logs nothing. log may be nil.
+func Commit(c *State, log format.Log) {
 	e := c.edits
-	if e == nil || c.stopped != nil {
-		return c.stopped
+	if e == nil {
+		return
 	}
 	c.edits = nil
 	c.pending.tidy()
-	if c.log != nil {
+	if log != nil {
 		ch := c.changeOf(e)
-		e.record = appendChange(e.record[:0], ch)
+		e.record = AppendChange(e.record[:0], ch)
 		var tail []byte // the record ends with this value, which never changes, so the log needs no copy while it waits for the disk
 		if n := len(ch.Attributes); n > 0 {
 			tail = ch.Attributes[n-1].Value
 		}
-		c.log.Append(ch.kind(e.cleared), e.record[:len(e.record)-len(tail)], tail)
+		log.Append(Kind(ch, e.cleared), e.record[:len(e.record)-len(tail)], tail)
 		ch.reset()
 	}
 	clear(e.attributes)
@@ -97,5 +99,12 @@ func (c *ConsumerState) Commit() error {
 	e.seqs = e.seqs[:0]
 	e.attributes = e.attributes[:0]
 	spareEdits.Put(e)
-	return nil
+}
+
+// release returns edits to the pool whose change has served as scratch memory.
+func (e *consumerEdits) release() {
+	if ch := &e.change; cap(ch.Pending)+cap(ch.Settled) <= math.MaxUint16 {
+		ch.reset()
+		spareEdits.Put(e)
+	}
 }

@@ -1,7 +1,9 @@
-package store
+package consumerstate
 
 import (
 	"slices"
+
+	"peregrine/jetstream/store/internal/format"
 )
 
 // pendingSet holds the pending messages of a consumer, ordered by sequence. Deliveries add at
@@ -15,7 +17,7 @@ type pendingSet struct {
 
 // pendingEntry is a PendingMessage with a flag in its padding.
 type pendingEntry struct {
-	stream     Seq
+	stream     format.Seq
 	delivery   DeliverySeq
 	time       int64
 	deliveries uint32
@@ -27,12 +29,12 @@ func (e *pendingEntry) message() PendingMessage {
 }
 
 // find returns the index that the entry of seq has, or would have.
-func (s *pendingSet) find(seq Seq) (i int, found bool) {
+func (s *pendingSet) find(seq format.Seq) (i int, found bool) {
 	n := len(s.entries)
 	if n == 0 || seq > s.entries[n-1].stream {
 		return n, false
 	}
-	if i := seq - s.entries[0].stream; i < Seq(n) && s.entries[i].stream == seq {
+	if i := seq - s.entries[0].stream; i < format.Seq(n) && s.entries[i].stream == seq {
 		return int(i), true // there are no gaps
 	}
 	for _, i := range [...]int{int(s.near), int(s.near) + 1} {
@@ -41,9 +43,9 @@ func (s *pendingSet) find(seq Seq) (i int, found bool) {
 			return i, true
 		}
 	}
-	low, high := n-1-int(min(s.entries[n-1].stream-seq, Seq(n-1))), n-1 // a gap only moves the entry towards the end
-	if s.entries[low].stream < seq {                                    // with few gaps, the entry is at or shortly before this bound
-		high = low + int(min(seq-s.entries[low].stream, Seq(high-low)))
+	low, high := n-1-int(min(s.entries[n-1].stream-seq, format.Seq(n-1))), n-1 // a gap only moves the entry towards the end
+	if s.entries[low].stream < seq {                                           // with few gaps, the entry is at or shortly before this bound
+		high = low + int(min(seq-s.entries[low].stream, format.Seq(high-low)))
 	} else {
 		high = low
 	}
@@ -58,7 +60,7 @@ func (s *pendingSet) find(seq Seq) (i int, found bool) {
 	return low, s.entries[low].stream == seq
 }
 
-func (s *pendingSet) get(seq Seq) (PendingMessage, bool) {
+func (s *pendingSet) get(seq format.Seq) (PendingMessage, bool) {
 	if i, found := s.find(seq); found && !s.entries[i].removed {
 		return s.entries[i].message(), true
 	}
@@ -80,7 +82,7 @@ func (s *pendingSet) put(p PendingMessage) {
 }
 
 // remove returns false if the message is not pending. It moves no entry.
-func (s *pendingSet) remove(seq Seq) bool {
+func (s *pendingSet) remove(seq format.Seq) bool {
 	i, found := s.find(seq)
 	if !found || s.entries[i].removed {
 		return false
@@ -110,16 +112,27 @@ func (s *pendingSet) all(yield func(PendingMessage) bool) {
 }
 
 // EachFrom is Each for the messages at or after a sequence, in their order.
-func (c *ConsumerState) EachFrom(seq Seq, visit func(PendingMessage) bool) {
+func (c *State) EachFrom(seq format.Seq, visit func(PendingMessage) bool) {
 	i, _ := c.pending.find(seq)
 	rest := pendingSet{entries: c.pending.entries[i:]}
 	rest.all(visit)
 }
 
 // Shrink frees the memory that settled messages have left.
-func (c *ConsumerState) Shrink() {
+func (c *State) Shrink() {
 	if s := &c.pending; 2*s.live < cap(s.entries) {
 		s.tidy()
 		s.entries = append([]pendingEntry(nil), s.entries...)
 	}
+}
+
+// Pending returns a pending message, or false if seq is not pending.
+func (c *State) Pending(seq format.Seq) (PendingMessage, bool) { return c.pending.get(seq) }
+
+// NumPending returns the number of pending messages.
+func (c *State) NumPending() int { return c.pending.live }
+
+// AllPending appends the pending messages to out, ordered by sequence.
+func (c *State) AllPending(out []PendingMessage) []PendingMessage {
+	return slices.AppendSeq(slices.Grow(out, c.pending.live), c.pending.all)
 }
