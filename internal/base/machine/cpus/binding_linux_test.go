@@ -32,7 +32,7 @@ func TestABindingTakesItsThreadBack(t *testing.T) {
 		first.Follow(ThreadID())
 		last.Follow(ThreadID())
 		if leaves {
-			last.Release()
+			last.move(0)
 		}
 		first.Follow(ThreadID())
 		if own, _ := Allowed(); !slices.Equal(own, []int{first.cpu}) {
