@@ -140,11 +140,20 @@ func (st *Stream) Run(w leader.Work) (more bool) { return st.perform(task{work: 
 
 // RunLast implements leader.Host. Work that has to wait still sees the current time.
 func (st *Stream) RunLast(w leader.Work) (more bool) {
-	if st.behind() {
-		st.postpone(task{work: w, due: st.shard.leaders.Now()})
-		return false
+	due := st.shard.leaders.Now()
+	overtakes := st.grouped && st.arrivals.long()
+	switch {
+	case st.arrivals.first != nil && !overtakes:
+		st.afterItems(func() {
+			st.postpone(task{work: w, due: due})
+			st.share.owed++
+		})
+	case st.behind():
+		st.postpone(task{work: w, due: due})
+	default:
+		return st.Run(w)
 	}
-	return st.Run(w)
+	return false
 }
 
 // submit runs a task after all earlier requests of the stream.

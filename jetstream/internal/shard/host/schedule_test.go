@@ -283,3 +283,22 @@ func TestExpiryLetsAConsumerContinue(t *testing.T) {
 	s.Pass(401 * time.Millisecond)
 	s.Want("worker: second")
 }
+
+// A turn may end before it has reached an acknowledgement that has arrived in time.
+func TestTimerWaitsForTheItemsOfItsStream(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("S", oneSubject))
+	s.AddConsumer(st, "")
+	s.Publish(st, "", "v")
+	s.Pull(st, "worker", "2")
+	s.Want("worker: v")
+	s.Post(func(b *host.Batch) port.Verdict {
+		for range 3 * host.TurnItems {
+			b.AddAbsent(st, shardtest.Incoming("k", "", ""))
+		}
+		return port.Taken
+	})
+	s.Ack(st, "worker", "")
+	s.Stall(time.Minute)
+	s.Want()
+}

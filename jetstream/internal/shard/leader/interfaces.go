@@ -54,7 +54,7 @@ type Host interface {
 	// Run runs w as a task now, or after the pause if the stream is paused. more is the result of
 	// w, and false if w has not ended.
 	Run(w Work) (more bool)
-	// RunLast is like Run, but w also waits for the requests that a pause has left behind.
+	// RunLast is like Run, but w also waits for the requests that have arrived for the stream.
 	RunLast(w Work) (more bool)
 	// Schedule reports that a consumer has become ready. The host then calls Stream.DeliverNext.
 	Schedule()

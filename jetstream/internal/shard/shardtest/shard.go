@@ -212,6 +212,9 @@ func (s *Shard) due(a step.Actor) int64 {
 	return a.Due()
 }
 
+// Stall lets time pass in which the server does no work.
+func (s *Shard) Stall(d time.Duration) { s.now += int64(d) }
+
 // Pass lets time pass.
 func (s *Shard) Pass(d time.Duration) {
 	s.T.Helper()
