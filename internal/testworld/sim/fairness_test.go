@@ -10,6 +10,7 @@ import (
 )
 
 // A step of a shard stores 256 messages of a flood. A publish to another stream of that shard needs a few steps, however long the flood is.
+// With replicas, it also follows the entries of the flood that are under way, which are at most 768 KiB beside an active stream.
 func TestQuietStreamWaitsForFewSteps(t *testing.T) {
 	const flood, stepItems, steps = 12_000, 256, 16
 	oneShard := func(s *node.Settings) {
@@ -28,8 +29,10 @@ func TestQuietStreamWaitsForFewSteps(t *testing.T) {
 					c.lead("QUIET", leader)
 				}
 				e, flooder := c.ear(leader, "answers"), leader.Dial(false)
+				e.Publish(node.Message{To: "QUIET", Reply: "answers"})
+				e.hears(time.Second, "QUIET")
 				for range flood {
-					flooder.Publish(node.Message{To: "BUSY", Reply: "answers"})
+					flooder.Publish(node.Message{To: "BUSY", Reply: "answers", Payload: make([]byte, 500)})
 				}
 				e.hears(5*time.Second, "BUSY")
 				e.Publish(node.Message{To: "QUIET", Reply: "answers"})
