@@ -20,7 +20,7 @@ func TestQuietStreamWaitsForFewSteps(t *testing.T) {
 	}
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
-			play(t, replicas, 2, func(c *scene) {
+			play(t, replicas, 7, func(c *scene) {
 				c.create("BUSY", "file", replicas)
 				c.create("QUIET", "file", replicas)
 				leader := c.nodes[0]
