@@ -52,7 +52,7 @@ type task struct {
 }
 
 const (
-	// A task pauses after TaskPeriods, about the time of a turn. While other work waits, it pauses after slicePeriods. The first period
+	// A task pauses after TaskPeriods, about 250 µs. While other work waits, it pauses after slicePeriods. The first period
 	// may have begun in an earlier task.
 	TaskPeriods, slicePeriods = 6, 2
 	// periodItems is the cost of a period, in the unit of TurnItems.

@@ -21,7 +21,7 @@ import (
 // one. So a flood alone has long turns. The clock bounds slices and turns, and so does their cost, which also holds in a simulation.
 const (
 	sliceTime = int64(50 * time.Microsecond)
-	turnTime  = int64(250 * time.Microsecond)
+	turnTime  = int64(time.Millisecond)
 
 	// TurnItems is the cost after which a turn begins no slice. The unit is the work for one small message.
 	TurnItems  = 256

@@ -40,7 +40,7 @@ func StreamUpdated(s *Stream, c *call.Call) {
 	c.Answer(&api.StreamUpdateResponse{Response: c.Response(), StreamInfo: info})
 }
 
-// bytesInTurn is the size of the details whose JSON takes about one turn.
+// bytesInTurn is the size of the details whose JSON takes about 250 µs.
 const bytesInTurn = 16 << 10
 
 // deletedBytes counts towards a response for each deleted message.
