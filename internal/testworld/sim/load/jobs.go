@@ -184,7 +184,7 @@ func (k *jobs) handle(c *client, m node.Message) {
 	c.conn.Publish(node.Message{To: m.Reply, Payload: []byte(verb)})
 }
 
-// tryAgain records each dead letter, and then asks for its second try, perhaps twice at the same time.
+// tryAgain records each dead letter, and then asks for its redrive, perhaps twice at the same time.
 func (k *jobs) tryAgain(c *client) error {
 	for seq := uint64(1); ; seq++ {
 		var r api.MsgGetResponse

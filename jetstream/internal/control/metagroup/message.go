@@ -68,7 +68,7 @@ type nodeStatus struct {
 	Leads    raft.Term      `json:"leads,omitempty"` // the term in which it is the meta leader
 	Draining bool           `json:"draining,omitempty"`
 	Avoids   []string       `json:"avoids,omitempty"`  // accounts whose streams it should not lead
-	Slow     bool           `json:"slow,omitempty"`    // it lacks processor time, or has lacked it recently
+	Slow     bool           `json:"slow,omitempty"`    // it lacks CPU time, or has lacked it recently
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	DiskFull bool           `json:"disk_full,omitempty"`

@@ -9,7 +9,7 @@ func (n *Node) CompareDisk(own time.Duration) time.Duration {
 	return time.Duration(n.peerFsync.Load())
 }
 
-// SetSlow tells all members whether this server lacks processor time, or has lacked it recently. Any goroutine may call it.
+// SetSlow tells all members whether this server lacks CPU time, or has lacked it recently. Any goroutine may call it.
 func (n *Node) SetSlow(slow bool) {
 	n.do(func() {
 		n.slow = slow
