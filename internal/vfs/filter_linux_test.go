@@ -25,7 +25,7 @@ func TestFilters(t *testing.T) {
 	const allow, kill = unix.SECCOMP_RET_ALLOW, unix.SECCOMP_RET_KILL_PROCESS
 	reads, writes := fastPaths(t) // they also depend on the kernel and the file system
 	if !reads && !writes {
-		t.Skip("this system has neither path, even without the test's filters")
+		t.Skip("needs mincore or cachestat, which this system refuses even without a filter of the test")
 	}
 	check := func(mincore, cachestat uint32) {
 		t.Helper()
