@@ -381,7 +381,7 @@ func archives(read func(*damageTest) ([]int, error)) func(*damageTest) {
 		if d.loses() && err == io.EOF {
 			d.t.Error("the first attempt reports no error")
 		}
-		poll.Stepping(d.t, damagePatience, "a complete copy", pauseBetweenReads, func() bool {
+		d.retryRead("a complete copy", func() bool {
 			if err != io.EOF {
 				got, err = read(d)
 			}

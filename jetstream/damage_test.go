@@ -228,14 +228,19 @@ func (d *damageTest) readable(first, step int) (seqs []int) {
 	return seqs
 }
 
-// pauseBetweenReads separates attempts that read the block, so that they stay below damageReadsMax during an outage.
-func pauseBetweenReads() { time.Sleep(30 * time.Millisecond) }
+// retryRead repeats an attempt that reads the block, seldom enough to stay below damageReadsMax during an outage.
+func (d *damageTest) retryRead(what string, succeeds func() bool) {
+	d.t.Helper()
+	if !poll.Within(damagePatience, 30*time.Millisecond, succeeds) {
+		d.t.Fatalf("waited in vain for %s", what)
+	}
+}
 
 // attempt runs a request that needs no damaged record. It may fail only during an outage, or while the stream is counted again.
 func (d *damageTest) attempt(what string, succeeds func() bool) {
 	d.t.Helper()
 	if d.fault.transient || (d.fault.record && d.fault.index) {
-		poll.Stepping(d.t, damagePatience, what, pauseBetweenReads, succeeds)
+		d.retryRead(what, succeeds)
 	} else if !succeeds() {
 		d.t.Fatalf("%s has failed", what)
 	}

@@ -96,11 +96,10 @@ func TestRemoteNameIncludesItself(t *testing.T) {
 				{URLs: urls, NoRandomize: true, DialTimeout: clientTimeout, FirstInfoTimeout: clientTimeout},
 			}}
 	})
-	looks := 0 // 30 s are the pause after a loop
-	poll.Stepping(t, clientTimeout, "the hub has its leaf node", func() { looks++; time.Sleep(10 * time.Millisecond) },
-		func() bool { return len(hub.LeafNodeInfos(false)) == 1 })
-	if !log.has("same cluster name") || looks > 2000 {
-		t.Errorf("after %d looks: %q", looks, log.lines)
+	const beforePauseEnds = 20 * time.Second // 30 s are the pause after a loop
+	linked := poll.Within(beforePauseEnds, 10*time.Millisecond, func() bool { return len(hub.LeafNodeInfos(false)) == 1 })
+	if !linked || !log.has("same cluster name") {
+		t.Errorf("the hub has its leaf node: %v; the log is %q", linked, log.lines)
 	}
 }
 
