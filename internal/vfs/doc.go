@@ -42,7 +42,7 @@
 // of a file that was cut is a bus error; Mapping.Read turns it into ErrFault. System calls bring
 // mapped pages into memory, so Go code does not wait for the disk in a page fault.
 //
-// Under a seccomp filter, the first OpenDisk forks twice to learn which system calls are safe, see filter_linux.go.
+// Under a seccomp filter, the first OpenDisk forks three times to learn which system calls are safe, see filter_linux.go.
 //
 // Another program may remove or move files that are in use. While a Disk holds a lock, it refuses
 // changes if its root is no longer the same directory; see Disk.Verify and Disk.Displaced.

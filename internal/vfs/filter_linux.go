@@ -9,14 +9,23 @@ import (
 )
 
 // A seccomp filter may end the process for mincore and cachestat, as systemd's @system-service does. An unprivileged process cannot read
-// its filter, so a child process, which inherits the filter, tries each call. Sources: seccomp(2), clone(2), open(2).
+// its filter, so a child process, which inherits the filter, tries each call. The parent makes only calls that Go's runtime makes too,
+// until a child has survived wait4. Sources: seccomp(2), clone(2), open(2).
 
 // survived has the calls that a child has survived. It is empty if the process had no filter at that time.
 var survived = sync.OnceValue(func() map[uintptr]bool {
 	if !filtered() {
 		return nil
 	}
-	return map[uintptr]bool{unix.SYS_MINCORE: survives(unix.SYS_MINCORE), unix.SYS_CACHESTAT: survives(unix.SYS_CACHESTAT)}
+	calls := make(map[uintptr]bool)
+	for _, number := range []uintptr{unix.SYS_WAIT4, unix.SYS_MINCORE, unix.SYS_CACHESTAT} {
+		child, returned := tryInChild(number)
+		calls[number] = returned
+		if child != 0 && calls[unix.SYS_WAIT4] { // otherwise the child stays a zombie
+			reap(child)
+		}
+	}
+	return calls
 })
 
 // probeFilter must run before the first direct I/O of the process, because a fork may corrupt a direct read that is in progress.
@@ -30,22 +39,30 @@ func filtered() bool {
 // mayCall reports whether the process survives a system call. The call may still return an error.
 func mayCall(number uintptr) bool { return !filtered() || survived()[number] }
 
-// survives makes a system call in a child process, and reports whether the call has returned.
-func survives(number uintptr) bool {
-	child, errno := forkAndCall(number)
-	if errno != 0 {
-		return false
+// tryInChild makes a system call in a child process, and reports whether the call has returned. child is 0 if none could be started.
+func tryInChild(number uintptr) (child int, returned bool) {
+	page, err := unix.Mmap(-1, 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_ANONYMOUS)
+	if err != nil {
+		return 0, false
 	}
+	defer func() { _ = unix.Munmap(page) }()
+	pid, errno := forkAndCall(number, &page[0])
+	if errno != 0 {
+		return 0, false
+	}
+	return int(pid), page[0] != 0
+}
+
+func reap(child int) {
 	for {
-		var status unix.WaitStatus
-		if _, err := unix.Wait4(int(child), &status, unix.WALL, nil); err != unix.EINTR {
-			return err == nil && status.Exited()
+		if _, err := unix.Wait4(child, nil, unix.WALL, nil); err != unix.EINTR {
+			return
 		}
 	}
 }
 
-// forkAndCall starts a child that makes one system call without arguments, and exits. The child shares the table of descriptors, so it
-// keeps no file open, and its end sends no signal.
+// forkAndCall starts a child that makes one system call without arguments, sets *returned in shared memory, and exits. It returns when
+// the child has ended. The child shares the table of descriptors, so it keeps no file open, and its end sends no signal.
 //
 // The child has only one thread of the runtime. So it blocks all signals and never enters the scheduler. The same holds for the parent
 // while its signals are blocked.
@@ -53,7 +70,7 @@ func survives(number uintptr) bool {
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func forkAndCall(number uintptr) (child uintptr, errno syscall.Errno) {
+func forkAndCall(number uintptr, returned *byte) (child uintptr, errno syscall.Errno) {
 	const maskBytes = 8
 	all, old := ^uint64(0), uint64(0)
 	_, _, errno = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&all)),
@@ -61,10 +78,11 @@ func forkAndCall(number uintptr) (child uintptr, errno syscall.Errno) {
 	if errno != 0 {
 		return 0, errno
 	}
-	child, _, errno = syscall.RawSyscall6(unix.SYS_CLONE, unix.CLONE_FILES, 0, 0, 0, 0, 0)
+	child, _, errno = syscall.RawSyscall6(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK, 0, 0, 0, 0, 0)
 	if child == 0 && errno == 0 {
 		_, _, _ = syscall.RawSyscall6(unix.SYS_PRCTL, unix.PR_SET_DUMPABLE, 0, 0, 0, 0, 0) // a kill leaves no core dump
 		_, _, _ = syscall.RawSyscall6(number, 0, 0, 0, 0, 0, 0)
+		*returned = 1
 		_, _, _ = syscall.RawSyscall6(unix.SYS_EXIT_GROUP, 0, 0, 0, 0, 0, 0)
 	}
 	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&old)), 0, maskBytes, 0, 0)
