@@ -31,6 +31,7 @@ type Node struct {
 	throttled   time.Duration // its CPU limit
 	limits      Scarcity
 	overwhelmed bool
+	logTraffic  LogTraffic
 	processor   resource
 	removed     bool  // an operator has taken replicas off it
 	damaged     bool  // its disk was wiped or damaged

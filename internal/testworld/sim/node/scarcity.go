@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"peregrine/internal/vfs"
@@ -99,6 +100,7 @@ func (d *disk) occupy(c vfs.Call) {
 	if c.Op == vfs.OpRead && d.cached(c) {
 		return
 	}
+	n.logTraffic.add(c)
 	if wait := d.device.use(n.s.Now(), n.limits.Transfer(operations, bytes)); wait > 0 && n.s.MayBlock() {
 		n.s.Count("wait for a scarce disk")
 		if wait >= stuckTime/2 {
@@ -107,6 +109,22 @@ func (d *disk) occupy(c vfs.Call) {
 		n.s.Sleep(wait)
 	}
 }
+
+// LogTraffic has the bytes of the commit log that a disk has transferred.
+type LogTraffic struct{ Read, Written int64 }
+
+func (t *LogTraffic) add(c vfs.Call) {
+	switch {
+	case !strings.HasPrefix(c.Name, "log/seg-"):
+	case c.Op == vfs.OpRead:
+		t.Read += c.Len
+	case writes(c) > 0:
+		t.Written += c.Len
+	}
+}
+
+// LogTraffic returns the totals since the node's first start.
+func (n *Node) LogTraffic() LogTraffic { return n.logTraffic }
 
 // cached reports whether a read repeats the previous one, which the page cache would answer. Simulated reader goroutines do not wait for
 // the disk, so a burst of them for one chunk would otherwise keep the log from writing for seconds.

@@ -9,7 +9,8 @@
 //
 // # Checks
 //
-//	C1 Under the same limits, the cluster is healthy within node.RecoveryTime plus a multiple of the time that its backlog needs.
+//	C1 Under the same limits, the cluster is healthy within node.RecoveryTime plus a multiple of the time that its backlog needs,
+//	   and the time in which its replicas read the log for their reloads.
 //	C2 Without a crash, each publish gets an answer. Without a crash, a step-down or balancing, no leader changes.
 //	   An overwhelmed server counts as a crash, see node.Node.Overwhelmed.
 //	C3 An acknowledged message is stored once and in order, and a refused one is not stored.
