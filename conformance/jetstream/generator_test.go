@@ -264,7 +264,11 @@ func (g *generator) config(s string) string {
 }
 
 // avoidDifferences removes the settings with which nats-server refuses a change that makes room, or shrinks a sealed stream.
+// It also drops the schedules of an interest stream.
 func avoidDifferences(c object) {
+	if c["retention"] == "interest" {
+		delete(c, "allow_msg_schedules")
+	}
 	replaces := c["allow_rollup_hdrs"] != nil || c["allow_msg_schedules"] != nil
 	history := c["max_msgs_per_subject"] != nil
 	if c["discard"] != nil && (replaces || history) {

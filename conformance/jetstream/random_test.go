@@ -6,9 +6,11 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -37,6 +39,17 @@ func TestRandomStreams(t *testing.T) {
 		differ++
 	}
 	t.Logf("%d sequences", i)
+}
+
+// This sequence had a schedule in an interest stream, which is a documented difference.
+func TestKeptSequence(t *testing.T) {
+	t.Parallel()
+	g := &generator{Rand: rand.New(rand.NewPCG(185038015, 153))}
+	a := &arena{t: t}
+	steps := g.sequence()
+	if difference := a.lastingDifference(steps); difference != "" {
+		t.Errorf("%s\n\nscript:\n%s", difference, strings.Join(a.shorten(steps), "\n"))
+	}
 }
 
 func number(t *testing.T, name string, otherwise int) int {
@@ -87,7 +100,7 @@ const randomAttempts = 20
 func (a *arena) lastingDifference(steps []string) (difference string) {
 	ours := map[int]string{}
 	for range randomAttempts {
-		if difference = a.compare(steps, ours); difference == "" {
+		if difference = a.compare(a.t, a.account(), steps, ours); difference == "" {
 			break
 		}
 		harness.RetryReference(a.t, difference)
@@ -97,11 +110,10 @@ func (a *arena) lastingDifference(steps []string) (difference string) {
 
 // compare plays a script on both servers and returns the first difference, empty if there is none.
 // ours keeps the first answer of Peregrine to each step, which is the one that counts.
-func (a *arena) compare(steps []string, ours map[int]string) string {
-	user := a.account()
+func (a *arena) compare(t testing.TB, user string, steps []string, ours map[int]string) string {
 	players := map[harness.Seat]*player{}
 	for _, seat := range harness.Seats {
-		p := newPlayer(a.t, a.servers[seat], user)
+		p := newPlayer(t, a.servers[seat], user)
 		players[seat] = p
 		defer p.hangUp()
 	}
@@ -125,7 +137,7 @@ func (a *arena) shorten(steps []string) []string {
 	for size := len(steps) / 2; size > 0; size /= 2 {
 		for from := 0; from+size <= len(steps); {
 			fewer := slices.Concat(steps[:from], steps[from+size:])
-			if a.compare(fewer, map[int]string{}) != "" {
+			if a.stillDiffers(fewer) {
 				steps = fewer
 			} else {
 				from += size
@@ -133,4 +145,31 @@ func (a *arena) shorten(steps []string) []string {
 		}
 	}
 	return steps
+}
+
+// stillDiffers is false for a script that cannot be played, such as one that awaits a message of a step that was left out.
+func (a *arena) stillDiffers(steps []string) (differs bool) {
+	user := a.account()
+	var played sync.WaitGroup
+	played.Go(func() { differs = a.compare(trial{a.t}, user, steps, map[int]string{}) != "" })
+	played.Wait()
+	return differs
+}
+
+// A trial ends its goroutine at a fatal error, and does not fail the test.
+type trial struct{ testing.TB }
+
+func (trial) Fatal(...any)          { runtime.Goexit() }
+func (trial) Fatalf(string, ...any) { runtime.Goexit() }
+
+func TestShortenKeepsScriptsPlayable(t *testing.T) {
+	t.Parallel()
+	shortest := []string{
+		`create A {"subjects":["a.>"],"retention":"interest","allow_msg_schedules":true}`,
+		"header Nats-Schedule-Target: a.2", "header Nats-Schedule: @every 5h", "ask a.1 x", "stored A",
+	}
+	steps := append([]string{"ack +ACK"}, shortest...) // nothing was pulled
+	if got := (&arena{t: t}).shorten(steps); !slices.Equal(got, shortest) {
+		t.Errorf("the script is %q, want %q", got, shortest)
+	}
 }
