@@ -17,7 +17,7 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 		op.Time = s.timestamp(op.Time)
 	}
 	if s.applied != nil {
-		s.applied = AppendOp(s.applied, op)
+		s.record(*op)
 	}
 	s.ids.saveBefore(op)
 	if op.Rollup != api.RollupNone || len(op.Scheduler) > 0 {
@@ -30,6 +30,12 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 		s.markAll(op.Time, out)
 	}
 	return seq, n, err
+}
+
+// record adds a copy of op to s.applied.
+func (s *Stream) record(op Op) {
+	op.copyTo(nil)
+	s.applied = append(s.applied, op)
 }
 
 // applyReplacing is apply for a message that replaces others. Neither a failed read nor a crash during a pause may leave the
@@ -70,7 +76,7 @@ func (s *Stream) apply(op *Op, out *Effects) (seq store.Seq, n uint64, err error
 	case OpConfigure:
 		err = s.applyConfigure(op, out)
 	default:
-		err = fmt.Errorf("%w: kind %d", errOp, op.Kind)
+		err = fmt.Errorf("stream: invalid operation: kind %d", op.Kind)
 	}
 	return seq, n, err
 }

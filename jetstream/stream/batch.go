@@ -419,7 +419,7 @@ func (s *Stream) applyBatch(ops, purges []Op, last store.Seq, out *Effects) (ack
 // decided holds the operations of a batch that is being committed.
 type decided struct {
 	list   []Op
-	memory []byte // operations that were changed after their messages had come
+	memory []byte // the bytes of operations that were changed after their messages had come
 }
 
 // add adds op, the decision about m, and returns the copy. Its bytes are those of m, if they
@@ -427,9 +427,7 @@ type decided struct {
 func (d *decided) add(op *Op, m *Message) *Op {
 	kept := *op
 	if !same(op.Subject, m.Subject) || !same(op.Header, m.Header) || !same(op.Payload, m.Payload) {
-		from := len(d.memory)
-		d.memory = AppendOp(d.memory, op)
-		kept, _, _ = DecodeOp(d.memory[from:]) // it was encoded just now, so there is no error
+		d.memory = kept.copyTo(d.memory)
 	}
 	d.list = append(d.list, kept)
 	return &d.list[len(d.list)-1]

@@ -120,7 +120,7 @@ func newRig(t *testing.T, seed uint64) *rig {
 	r := &rig{t: t, random: rand.New(rand.NewPCG(seed, 15)), now: 1e18}
 	c := randomConfig(r.random)
 	r.s, r.copy = newStream(t, c, r.now), newStream(t, c, r.now)
-	r.s.applied = []byte{}
+	r.s.applied = []Op{}
 	r.w = &naive{c: c}
 	return r
 }
@@ -146,17 +146,12 @@ func (r *rig) fail(format string, args ...any) {
 	r.t.Fatalf("%+v\n%s\n%s", *r.w.c, strings.Join(r.log[max(0, len(r.log)-12):], "\n"), fmt.Sprintf(format, args...))
 }
 
-// repeat has the copy apply what the stream has applied, through the encoding.
+// repeat has the copy apply what the stream has applied.
 func (r *rig) repeat() {
-	for rest := r.s.applied; len(rest) > 0; {
-		op, more, err := DecodeOp(rest)
-		if err != nil {
-			r.fail("decode: %v", err)
-		}
+	for _, op := range r.s.applied {
 		if _, _, err := r.copy.apply(&op, &r.out); err != nil {
 			r.fail("apply again: %v", err)
 		}
-		rest = more
 	}
 	r.s.applied, r.copy.removals = r.s.applied[:0], removals{}
 }
@@ -408,7 +403,7 @@ func (r *rig) restart() {
 		}
 		learn(r.t, *s)
 	}
-	r.s.applied = []byte{}
+	r.s.applied = []Op{}
 	r.w.lastID = ""
 	r.w.ids = nil
 	for _, m := range r.w.msgs {

@@ -1,11 +1,8 @@
 package stream
 
 import (
-	"encoding/binary"
-	"errors"
-	"math"
+	"slices"
 
-	"peregrine/internal/base/fields"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -51,53 +48,16 @@ type Op struct {
 	Erase     bool       // Remove: overwrite the bytes
 }
 
-// errOp means that the bytes are not an encoded operation.
-var errOp = errors.New("stream: invalid operation")
-
-const opVersion = 1
-
-// AppendOp appends the encoding of op.
-//
-// Shape: version u8 | kind u8 | flags u8: rollup in bits 0–1, erase in bit 2 | time
-// varint | uvarints: seq, ttl, keep | subject, header, payload, id, scheduler, each as
-// uvarint length and bytes.
-func AppendOp(dst []byte, op *Op) []byte {
-	flags := byte(op.Rollup) & 3
-	if op.Erase {
-		flags |= 4
-	}
-	dst = append(dst, opVersion, byte(op.Kind), flags)
-	dst = binary.AppendVarint(dst, op.Time)
-	dst = fields.Append(dst, uint64(op.Seq), uint64(op.TTL), op.Keep)
-	for _, b := range [...][]byte{op.Subject, op.Header, op.Payload, op.ID, op.Scheduler} {
-		dst = binary.AppendUvarint(dst, uint64(len(b)))
-		dst = append(dst, b...)
-	}
-	return dst
-}
-
-// DecodeOp decodes the operation at the beginning of b, which is borrowed, and returns
-// the rest of b. Errors: errOp.
-func DecodeOp(b []byte) (op Op, rest []byte, err error) {
-	if len(b) < 3 || b[0] != opVersion || b[1] == 0 || OpKind(b[1]) > OpConfigure || b[2] > 7 ||
-		api.Rollup(b[2]&3) > api.RollupAll {
-		return Op{}, nil, errOp
-	}
-	op.Kind = OpKind(b[1])
-	op.Rollup = api.Rollup(b[2] & 3)
-	op.Erase = b[2]&4 != 0
-	r := fields.Reader{Rest: b[3:]}
-	op.Time = r.Signed()
-	op.Seq = store.Seq(r.Number())
-	op.TTL = uint32(r.UpTo(math.MaxUint32))
-	op.Keep = r.Number()
+// copyTo appends the bytes of op to memory, and makes op refer to these copies. Empty fields become nil.
+func (op *Op) copyTo(memory []byte) []byte {
 	for _, field := range [...]*[]byte{&op.Subject, &op.Header, &op.Payload, &op.ID, &op.Scheduler} {
-		if value := r.Bytes(); len(value) > 0 {
-			*field = value
+		if len(*field) == 0 {
+			*field = nil
+			continue
 		}
+		from := len(memory)
+		memory = append(memory, *field...)
+		*field = slices.Clip(memory[from:])
 	}
-	if r.Failed() {
-		return Op{}, nil, errOp
-	}
-	return op, r.Rest, nil
+	return memory
 }

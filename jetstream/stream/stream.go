@@ -73,7 +73,7 @@ type Stream struct {
 
 	removals removals
 
-	applied []byte // operations for tests that repeat them; nil: not recorded
+	applied []Op // operations for tests that repeat them; nil: not recorded
 }
 
 // environment has everything outside the stream that it works on. The stream's parts share it.
