@@ -9,8 +9,7 @@ import (
 	"peregrine/internal/base/invariant"
 )
 
-// These assertions run in every build. A failed one stops the replica, whose stored state stays valid.
-// I6 is about cost, so tests count it instead.
+// Except for assertTrimmed, these assertions run in every build. A failed one stops the replica, whose stored state stays valid.
 
 // assertReady checks a result of the library before the replica stores or sends any of it.
 func (r *Replica) assertReady(ready *etcd.Ready) error {
@@ -86,6 +85,16 @@ func (r *Replica) assertCaptured() error {
 func (r *Replica) assertMaySend() error {
 	if !r.running() && errors.Is(r.err, ErrLostState) {
 		return invariant.Failf("raft: invariant I5: a message follows the stop: %v", r.err)
+	}
+	return nil
+}
+
+// assertTrimmed checks that a replica uses no memory for entries once it has applied them and all members have them (I6).
+// A violation only wastes memory, which is no reason to stop a replica in production.
+func (r *Replica) assertTrimmed() error {
+	t := &r.tail
+	if invariant.Enabled && min(r.floor, t.applied) >= t.last() && (len(t.entries) > 0 || t.own.bytes() != 0) {
+		return invariant.Failf("raft: invariant I6: an idle replica keeps %d entries and counts %d bytes", len(t.entries), t.own.bytes())
 	}
 	return nil
 }

@@ -100,6 +100,19 @@ func TestAssertionsStopOnlyTheirReplica(t *testing.T) {
 	}
 }
 
+// I6
+func TestIdleReplicaThatCountsMemory(t *testing.T) {
+	r := led(t, 2, Options{}).at(0, 1).replica
+	r.tail.count(entryOverhead, 0)
+	defer func() {
+		err, _ := recover().(error)
+		if failed := errors.Is(err, invariant.ErrFailed); failed != invariant.Enabled || !r.running() {
+			t.Errorf("got panic %v and error %v", err, r.err)
+		}
+	}()
+	r.trim()
+}
+
 // I5
 func TestReplicaWithLostStateSendsNothing(t *testing.T) {
 	r := led(t, 2, Options{}).at(2, 1).replica

@@ -80,7 +80,8 @@
 //	I5 A replica that detects that it has lost state never sends a message again, even after a restart.
 //	I6 An idle group causes no tick, allocation, record or frame of its own, and keeps no entry in memory.
 //
-// Every build asserts I1 to I5 (assertions.go).
+// Every build asserts I1 to I5, and builds tagged invariants assert the memory of I6 (assertions.go). TestIdleGroupsCostNothing counts
+// the other costs.
 //
 // # Liveness
 //

@@ -268,6 +268,7 @@ func (r *Replica) trim() {
 		}
 	}
 	r.tail.trim(r.floor)
+	r.passes(r.assertTrimmed())
 }
 
 func (r *Replica) appliedPosition() position {
