@@ -8,7 +8,6 @@ import (
 )
 
 // These assertions run in every build, before a write could harm committed records. A failed one stops the log like a failed write.
-// I5 to I8 concern the order of file operations, so the crash tests check them instead.
 
 // assertBatch reports whether the open batch may be written.
 func (c *core) assertBatch() bool {
@@ -30,4 +29,24 @@ func (c *core) assertUnused(s *segment) bool {
 		c.stop(invariant.Failf("commitlog: invariants I4 and I9: a task changes segment %d, which is in use", s.number))
 	}
 	return c.stopped == nil
+}
+
+// assertStaged reports whether the staged records of a batch may be committed. A record that refers to a Direct is never staged.
+func (c *core) assertStaged(o *batchBuffer) bool {
+	if len(o.directs) > 0 && o.staged == o.used {
+		c.stop(invariant.Failf("commitlog: invariant I7: the batch at %v is staged before its data are written", at(o.segment.number, o.off)))
+		return false
+	}
+	return true
+}
+
+// assertWiped reports whether a Forget may end.
+func (c *core) assertWiped() bool {
+	for _, s := range slices.Concat(c.live, c.free, []*segment{c.ready}) {
+		if s != nil && c.marked(s) && !s.damaged {
+			c.stop(invariant.Failf("commitlog: invariant I8: a Forget ends before segment %d is overwritten", s.number))
+			return false
+		}
+	}
+	return true
 }

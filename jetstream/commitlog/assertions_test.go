@@ -18,6 +18,17 @@ func TestFailedAssertionStopsTheLog(t *testing.T) {
 			c.free = append(c.free, c.active())
 			c.prepare.starve(1)
 		},
+		"I7": func(c *core) {
+			c.open.directs = []ownedDirect{{Direct: during(func() {})}}
+			c.open.staged = c.open.used
+			c.commitStaged()
+		},
+		"I8": func(c *core) {
+			c.wipe = c.active().number
+			c.ready = &segment{number: c.wipe, size: c.active().size}
+			c.active().number++
+			c.forgotten()
+		},
 		"I9": func(c *core) {
 			c.ready = c.active()
 			c.ready.filled = segmentHead

@@ -58,7 +58,9 @@
 //	   in quarantine.
 //	I9 A segment gets no zeros once it is active, until it is free again.
 //
-// Every build asserts I1 to I4 and I9 (assertions.go).
+// Every build asserts I1 to I4, I8 and I9, and that staging keeps I7 (assertions.go). Only a power cut shows what is on disk, so
+// tests check the rest. I5: TestTwoCrashesLeaveAValidCopy and TestFailedSyncAndCrashLeaveAValidCopy. I6: TestCrashAtEveryCall, which
+// cuts the power again after the recovery. The syncs of I7: TestCrashAtEveryCall and TestMutants of package engine.
 //
 // # Format, version 1
 //

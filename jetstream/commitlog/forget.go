@@ -77,7 +77,7 @@ func (c *core) findMarked() int {
 
 // forgotten ends a Forget when all marked segments are overwritten.
 func (c *core) forgotten() {
-	if c.wipe != 0 && c.live[0].number > c.wipe && c.findMarked() < 0 {
+	if c.wipe != 0 && c.live[0].number > c.wipe && c.findMarked() < 0 && c.assertWiped() {
 		c.wipe = 0
 	}
 }

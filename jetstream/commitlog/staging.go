@@ -100,6 +100,9 @@ func (l *Log) stage(n int) {
 func (c *core) commitStaged() {
 	for _, o := range [...]*batchBuffer{&c.flight, &c.open} {
 		if o.used > 0 && o.staged > 0 {
+			if !c.assertStaged(o) {
+				return
+			}
 			c.committed = max(c.committed, at(o.segment.number, o.off+int64(o.staged)))
 		}
 		if o.staged < o.used {
