@@ -68,10 +68,14 @@ var forbidden = map[string][]string{
 	"cluster/internal": {"cluster/internal/route", "cluster/internal/gateway", "cluster/internal/leaf"},
 }
 
+// shardTest is a helper that only tests import. It cannot be in internal/testworld, because it uses jetstream/internal.
+const shardTest = "jetstream/internal/shard/shardtest"
+
 // importers lists the only folders that may import a package.
 var importers = map[string][]string{
 	"internal/commands":              {"cmd", "internal/commands", "."},
 	"internal/testworld":             {"internal/testworld"},
+	shardTest:                        nil,
 	"go.etcd.io/raft":                {"raft"},
 	"github.com/panjf2000/gnet":      {"loop"},
 	"github.com/coreos/go-systemd":   {"cmd"},
@@ -116,12 +120,17 @@ func TestImportRules(t *testing.T) {
 	check("jetstream", "peregrine/jetstream/internal/unlisted", false)
 	check("sublist", "os/exec", false)
 	check("cmd/peregrine", "peregrine/internal/testworld/seeds", false)
+	check("jetstream/engine", "peregrine/internal/testworld/simfs", false)
+	check("jetstream", "peregrine/"+shardTest, false)
 	check("jetstream", "go.etcd.io/raft/v3/raftpb", false)
 }
 
 func checkImport(folder, imported string) error {
 	target, local := strings.CutPrefix(imported+"/", module+"/")
 	target = path.Clean(target)
+	if folder == shardTest && target == "internal/testworld/simfs" {
+		return nil
+	}
 	if local && layerOf(target) < layerOf(folder) {
 		return fmt.Errorf("%s is in a higher layer", imported)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/shard/transfer"
 )
@@ -148,7 +148,7 @@ func TestLargeArchiveRefused(t *testing.T) {
 // A restart removes what is there of a stream that was being restored.
 func TestRestoreInterrupted(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	for range 100 {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/shard/leader"
@@ -50,7 +50,7 @@ func TestAssertionStopsOneStreamAndKeepsItsFiles(t *testing.T) {
 					logged.Store(true)
 				}
 			}
-			disk := vfs.NewMem()
+			disk := simfs.NewMem()
 			c.start(disk)
 			defer c.stop()
 			c.create(api.StreamConfig{Name: "S", Retention: api.RetentionWorkQueue})
@@ -86,7 +86,7 @@ func TestAssertionStopsOneStreamAndKeepsItsFiles(t *testing.T) {
 
 func TestAssertionPreventsTheLastCheckpoint(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S"})

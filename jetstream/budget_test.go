@@ -10,6 +10,7 @@ import (
 
 	"peregrine/internal/testworld/poll"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -21,7 +22,7 @@ type coldCore struct {
 	*testCore
 	disk         vfs.FS
 	reads, bytes atomic.Int64
-	hook         atomic.Pointer[func(vfs.Call)] // sees each opening of a block file
+	hook         atomic.Pointer[func(simfs.Call)] // sees each opening of a block file
 }
 
 // valueOf is the payload of a message. The number at its beginning is the sequence.
@@ -35,18 +36,18 @@ func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(s
 		change(c.options)
 	}
 	c.limits = Unlimited()
-	c.disk = vfs.NewFaulty(withoutSyncs(t), func(call vfs.Call) vfs.Fault {
+	c.disk = simfs.NewFaulty(withoutSyncs(t), func(call simfs.Call) simfs.Fault {
 		if !strings.HasSuffix(call.Name, ".blk") {
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}
-		if call.Op == vfs.OpRead && !calledFrom("scrub.go") && !calledFrom("compact.go") {
+		if call.Op == simfs.OpRead && !calledFrom("scrub.go") && !calledFrom("compact.go") {
 			c.reads.Add(1)
 			c.bytes.Add(call.Len)
 		}
-		if hook := c.hook.Load(); hook != nil && call.Op == vfs.OpOpen {
+		if hook := c.hook.Load(); hook != nil && call.Op == simfs.OpOpen {
 			(*hook)(call)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	c.start(c.disk)
 	cfg.Name, cfg.Subjects, cfg.AllowDirect = "S", []string{"s.*"}, true
@@ -222,7 +223,7 @@ func TestReadOfMovedMessage(t *testing.T) {
 	c := newColdCore(t, api.StreamConfig{}, n, size, ownSubject)
 	c.consumer("C", `"ack_policy":"none"`)
 	waits, goOn := make(chan string), make(chan struct{})
-	hook := func(call vfs.Call) {
+	hook := func(call simfs.Call) {
 		if calledFrom("picker.go") {
 			select {
 			case waits <- call.Name:
@@ -300,7 +301,7 @@ func TestSimultaneousReadsAreBounded(t *testing.T) {
 	stuck.Add(1)
 	release := sync.OnceFunc(stuck.Done)
 	defer release()
-	c.hook.Store(new(func(vfs.Call) {
+	c.hook.Store(new(func(simfs.Call) {
 		if calledFrom("picker.go") {
 			stuck.Wait()
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/poll"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -68,7 +69,7 @@ type damageTest struct {
 	*testCore
 	fault  readFault
 	config string
-	mem    *vfs.Mem
+	mem    *simfs.Mem
 	disk   vfs.FS
 	block  string    // the file with the fault
 	middle time.Time // of message 18
@@ -90,8 +91,8 @@ const (
 )
 
 func runReader(t *testing.T, r storeReader, f readFault) {
-	d := &damageTest{testCore: newTestCore(t, 1), fault: f, config: r.config, mem: vfs.NewMem()}
-	d.disk = vfs.NewFaulty(d.mem, d.intercept)
+	d := &damageTest{testCore: newTestCore(t, 1), fault: f, config: r.config, mem: simfs.NewMem()}
+	d.disk = simfs.NewFaulty(d.mem, d.intercept)
 	d.logged = func(line string) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -115,19 +116,19 @@ func runReader(t *testing.T, r storeReader, f readFault) {
 	}
 }
 
-func (d *damageTest) intercept(c vfs.Call) vfs.Fault {
-	if !d.armed.Load() || c.Name != d.block || (c.Op != vfs.OpRead && c.Op != vfs.OpMap) {
-		return vfs.Fault{}
+func (d *damageTest) intercept(c simfs.Call) simfs.Fault {
+	if !d.armed.Load() || c.Name != d.block || (c.Op != simfs.OpRead && c.Op != simfs.OpMap) {
+		return simfs.Fault{}
 	}
 	d.reads.Add(1)
 	if !d.fault.transient || (d.opening.Load() && calledFrom("open.go")) {
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}
 	d.failedAt.CompareAndSwap(nil, new(time.Now()))
 	if d.endless.Load() || time.Since(*d.failedAt.Load()) < outageTime {
-		return vfs.Fault{Err: syscall.EIO}
+		return simfs.Fault{Err: syscall.EIO}
 	}
-	return vfs.Fault{}
+	return simfs.Fault{}
 }
 
 func damageSubject(seq int) string { return fmt.Sprintf("s.%d.%d", seq%2, seq) }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 )
@@ -190,22 +191,22 @@ func TestCrashAtEveryCall(t *testing.T) {
 	seeds.Each(t, seeds.Count[uint64](1, 2), func(t *testing.T, seed uint64) {
 		const steps, stride = 60, 7
 		type point struct {
-			disk *vfs.Mem
+			disk *simfs.Mem
 			told *told
-			call vfs.Call
+			call simfs.Call
 			done chan struct{}
 		}
-		points, ended, disk := make(chan *point), make(chan struct{}), vfs.NewMem()
+		points, ended, disk := make(chan *point), make(chan struct{}), simfs.NewMem()
 		w, next := newWorker(t, seed), int64(stride)
 		var mu sync.Mutex // guards next: several goroutines write
-		faulty := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		faulty := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			mu.Lock()
 			defer mu.Unlock()
 			if c.Number < next || !c.Op.Changes() {
-				return vfs.Fault{}
+				return simfs.Fault{}
 			}
 			next = c.Number + stride
-			return vfs.Fault{Crash: true, After: func() error {
+			return simfs.Fault{Crash: true, After: func() error {
 				p := &point{call: c, done: make(chan struct{})}
 				w.know(func(k *told) { p.told = k.clone() })
 				p.disk = disk.Clone()
@@ -233,7 +234,7 @@ func TestCrashAtEveryCall(t *testing.T) {
 			case p := <-points:
 				crashes++
 				for _, survive := range []float64{0, 0.5, 1} {
-					verify(t, p.disk.Clone().Crash(random, vfs.CrashOptions{Survive: survive}), p.told,
+					verify(t, p.disk.Clone().Crash(random, simfs.CrashOptions{Survive: survive}), p.told,
 						fmt.Sprintf("crash in call %d, %v %s", p.call.Number, p.call.Op, p.call.Name))
 				}
 				close(p.done)
@@ -256,16 +257,16 @@ func TestFaultAtEveryCall(t *testing.T) {
 		const steps, stride = 25, 11
 		for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
 			for n := int64(1); ; n += stride {
-				w, disk, hit, begun := newWorker(t, seed+uint64(n)), vfs.NewMem(), false, int64(-1)
+				w, disk, hit, begun := newWorker(t, seed+uint64(n)), simfs.NewMem(), false, int64(-1)
 				var mu sync.Mutex // guards hit and begun
-				faulty := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+				faulty := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 					mu.Lock()
 					defer mu.Unlock()
 					if hit || begun < 0 || c.Number < begun+n || (fault == syscall.ENOSPC && !c.Op.Changes()) {
-						return vfs.Fault{}
+						return simfs.Fault{}
 					}
 					hit = true
-					return vfs.Fault{Err: fault, Short: c.Len / 2}
+					return simfs.Fault{Err: fault, Short: c.Len / 2}
 				})
 				w.start(faulty)
 				mu.Lock()
@@ -278,7 +279,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 				_ = w.js.Load().Close() // fails with the disk
 				close(w.loops[0])
 				w.done.Wait()
-				verify(t, disk.Crash(w.random, vfs.CrashOptions{Survive: 0.5}), w.told, fmt.Sprintf("%v at call %d", fault, n))
+				verify(t, disk.Crash(w.random, simfs.CrashOptions{Survive: 0.5}), w.told, fmt.Sprintf("%v at call %d", fault, n))
 				if !hit {
 					break
 				}

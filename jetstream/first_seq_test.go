@@ -3,13 +3,13 @@ package jetstream
 import (
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
 func TestFirstSeqBeyondTheLastSequenceIsRejected(t *testing.T) {
 	c := newTestCore(t, 2)
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	config := api.StreamConfig{Name: "S", FirstSeq: 1 << 63}
 	c.refuses("STREAM.CREATE.S", config, api.ErrStreamInvalidConfig, "first sequence must be less than 2^63")
 	c.stop()
@@ -18,7 +18,7 @@ func TestFirstSeqBeyondTheLastSequenceIsRejected(t *testing.T) {
 // An update of first_seq does not remove the messages below it.
 func TestArchiveWithMessagesBelowFirstSeqIsRestored(t *testing.T) {
 	c := newTestCore(t, 2)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "S"})
 	c.stored("S", "old")

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -95,7 +96,7 @@ func keptCore(t *testing.T, cipher store.Cipher, shards int) *testCore {
 
 // keepDirectory writes a directory and its text.
 func keepDirectory(t *testing.T, name string, cipher store.Cipher) {
-	c, disk := keptCore(t, cipher, 2), vfs.NewMem()
+	c, disk := keptCore(t, cipher, 2), simfs.NewMem()
 	if strings.Contains(name, "staged") {
 		c.options.SyncInterval = longTime
 	}
@@ -367,13 +368,13 @@ func pack(t *testing.T, disk vfs.FS) []byte {
 }
 
 // unpack makes a disk of such a file.
-func unpack(t *testing.T, name string) *vfs.Mem {
+func unpack(t *testing.T, name string) *simfs.Mem {
 	z, err := zip.OpenReader(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer z.Close()
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	for _, f := range z.File {
 		if before, ok := strings.CutSuffix(f.Name, "/"); ok {
 			if err := disk.MkdirAll(before); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/delays"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -276,7 +277,7 @@ func (c *testCore) stop() {
 	}
 }
 
-func newTest(t *testing.T) *testCore { return newTestOn(t, vfs.NewMem()) }
+func newTest(t *testing.T) *testCore { return newTestOn(t, simfs.NewMem()) }
 
 func newTestOn(t *testing.T, disk vfs.FS) *testCore {
 	c := newTestCore(t, 2)
@@ -405,7 +406,7 @@ func (c *testCore) create(cfg api.StreamConfig) *api.StreamInfo {
 	return r.StreamInfo
 }
 
-// calledFrom reports whether a file of package store is among the callers. It is for the hook of a vfs.Faulty, whose
+// calledFrom reports whether a file of package store is among the callers. It is for the hook of a simfs.Faulty, whose
 // Call.Site is the same for all reads of blocks.
 func calledFrom(file string) bool {
 	var pcs [32]uintptr

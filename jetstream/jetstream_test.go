@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
@@ -54,7 +54,7 @@ func TestPublishAndPull(t *testing.T) {
 
 func TestRestart(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	c.ask("s", "one", "Nats-Msg-Id: 1")
@@ -90,7 +90,7 @@ func TestPublishersWait(t *testing.T) {
 	c := newTestCore(t, 1)
 	c.options, c.limits = &Options{Shards: 1, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
 		BufferedMsgs: 10}, Unlimited()
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	busy, free := make(chan bool), make(chan bool)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/survey"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/shard/host"
@@ -40,11 +40,11 @@ func (c *testCore) awaitSlowEvent(cause survey.Cause, text string, fault func())
 
 func TestSlowDiskIsNamed(t *testing.T) {
 	var slow atomic.Bool
-	c := newTestOn(t, vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
+	c := newTestOn(t, simfs.NewFaulty(simfs.NewMem(), func(call simfs.Call) simfs.Fault {
 		if call.Op.Syncs() && slow.Load() {
 			time.Sleep(injected)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	c.create(api.StreamConfig{Name: "ORDERS"})
 	slow.Store(true)

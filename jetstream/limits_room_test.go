@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
@@ -19,7 +19,7 @@ func TestFullAccountAndServerAcceptRemovals(t *testing.T) {
 				if full == "account" {
 					c.limits.MaxMemory, c.limits.MaxStorage = 1<<19, 1<<19
 				}
-				c.start(vfs.NewMem())
+				c.start(simfs.NewMem())
 				defer c.stop()
 				c.create(api.StreamConfig{Name: "KV", Subjects: []string{"k.*"}, Storage: storage, MaxMsgsPerSubject: 1, AllowRollup: true})
 				c.create(api.StreamConfig{Name: "RING", Subjects: []string{"r"}, Storage: storage, MaxMsgs: 1})
@@ -48,7 +48,7 @@ func TestPageOfSubjectsIsWholeUnderAMemoryLimit(t *testing.T) {
 	c := newTestCore(t, 1)
 	c.options = &Options{Shards: 1, MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}
 	c.limits = Unlimited()
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.>"}})
 	for i := range subjects {

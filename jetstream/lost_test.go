@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/state/replica"
@@ -41,7 +41,7 @@ func (c *testCore) holds(when string, want uint64) {
 // spoil restarts JetStream such that consumer LOST of stream S cannot be opened: its files are
 // damaged, or its entry in the catalog has no meaning. It returns the name that the consumer
 // has then.
-func (c *testCore) spoil(disk *vfs.Mem, entry bool) string {
+func (c *testCore) spoil(disk *simfs.Mem, entry bool) string {
 	c.t.Helper()
 	var id string
 	c.withAsset("S", func(s *engine.StreamAsset) {
@@ -83,7 +83,7 @@ func TestLostConsumerKeepsInterest(t *testing.T) {
 	for _, entry := range []bool{false, true} {
 		for _, first := range []api.Retention{api.RetentionInterest, api.RetentionLimits} {
 			t.Run(fmt.Sprint(first, " entry ", entry), func(t *testing.T) {
-				c, disk := newTestCore(t, 1), vfs.NewMem()
+				c, disk := newTestCore(t, 1), simfs.NewMem()
 				c.start(disk)
 				defer c.stop()
 				cfg := api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Retention: first}
@@ -134,7 +134,7 @@ func TestLostConsumerKeepsInterest(t *testing.T) {
 // No new consumer of a work queue takes the messages of one that cannot be opened. A consumer of
 // the same name takes its place.
 func TestLostConsumerKeepsItsQueue(t *testing.T) {
-	c, disk := newTestCore(t, 1), vfs.NewMem()
+	c, disk := newTestCore(t, 1), simfs.NewMem()
 	c.start(disk)
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Retention: api.RetentionWorkQueue})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -27,7 +28,7 @@ func withoutSyncs(t *testing.T) vfs.FS {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs()} })
+	return simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs()} })
 }
 
 // TestIdleMemory bounds what streams and consumers take that nobody uses: after they were used,

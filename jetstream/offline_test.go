@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -65,7 +66,7 @@ func TestOfflineStream(t *testing.T) {
 		`"_nats.req.level":"0"},"warp":{"a":1`: `unsupported - config error: json: unknown field "warp"`,
 	} {
 		c := newTestCore(t, 1)
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		c.start(disk)
 		c.withConsumer()
 		c.rewrite(false, `"_nats.req.level":"0"`, new)
@@ -118,7 +119,7 @@ func TestOfflineStream(t *testing.T) {
 func TestOfflineConsumer(t *testing.T) {
 	const reason = "unsupported - required API level: 9, current API level: 5"
 	c := newTestCore(t, 1)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	defer c.stop()
 	c.withConsumer()
@@ -146,7 +147,7 @@ func TestOfflineConsumer(t *testing.T) {
 // A stream whose files are gone is reported, keeps its name, and can be deleted.
 func TestLostStream(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	defer func() { c.stop() }()
 	c.withConsumer()
@@ -263,7 +264,7 @@ func (p namedNamespace) Name() string { return p.name }
 func TestLostConsumer(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		c := newTestCore(t, 1)
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		c.start(disk)
 		c.withConsumer()
 		c.ask(c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "").Reply, "+ACK")
@@ -317,7 +318,7 @@ func TestLostConsumer(t *testing.T) {
 // being served.
 func TestStoredSubjects(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	defer c.stop()
 	c.withConsumer()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/poll"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 )
@@ -45,7 +45,7 @@ func last(seq uint64) func(*api.StreamInfo) bool {
 
 func TestMirror(t *testing.T) {
 	c := newTestCore(t, 2)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "M", Mirror: &api.StreamSource{Name: "O"}})
 	c.create(api.StreamConfig{Name: "O", Subjects: []string{"o.>"}, AllowDirect: true})
@@ -79,7 +79,7 @@ func TestMirror(t *testing.T) {
 
 func TestSources(t *testing.T) {
 	c := newTestCore(t, 2)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	for _, name := range []string{"A", "B"} {
 		c.create(api.StreamConfig{Name: name, Subjects: []string{name + ".>"}})
@@ -130,7 +130,7 @@ func TestSourcesCrash(t *testing.T) {
 	for seed := range uint64(2) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		c := newTestCore(t, 2)
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		c.start(disk)
 		c.create(api.StreamConfig{Name: "A", Subjects: []string{"a"}})
 		c.create(api.StreamConfig{Name: "S", Sources: []*api.StreamSource{{Name: "A"}}})
@@ -144,7 +144,7 @@ func TestSourcesCrash(t *testing.T) {
 			if random.IntN(2) == 0 {
 				c.losePositions("S")
 			}
-			crashed := disk.Crash(random, vfs.CrashOptions{Survive: 0.5})
+			crashed := disk.Crash(random, simfs.CrashOptions{Survive: 0.5})
 			_ = c.js.Load().Close() // its disk is gone
 			c.drainLoops()
 			disk = crashed

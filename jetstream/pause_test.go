@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/shard/host"
@@ -30,11 +30,11 @@ const turnSteps = (2*host.TaskPeriods+1)<<13 + 6*2*bigSubjects
 // bigTest has a large stream BIG and a small stream OTHER on one shard.
 type bigTest struct {
 	*testCore
-	disk *vfs.Mem
+	disk *simfs.Mem
 }
 
 func newBigTest(t *testing.T, cfg api.StreamConfig) *bigTest {
-	c := &bigTest{newTestCore(t, 2), vfs.NewMem()}
+	c := &bigTest{newTestCore(t, 2), simfs.NewMem()}
 	c.options, c.limits = &Options{Shards: 1, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30,
 		MaxStorage: 1 << 30}, Unlimited()
 	c.start(c.disk)
@@ -214,7 +214,7 @@ func TestPausesChangeNoAnswer(t *testing.T) {
 			}
 			slices.Sort(answers)
 			before := c.state()
-			crashed := c.disk.Crash(rand.New(rand.NewPCG(seed, 2)), vfs.CrashOptions{})
+			crashed := c.disk.Crash(rand.New(rand.NewPCG(seed, 2)), simfs.CrashOptions{})
 			c.js.Load().Close() // it fails, because the disk is gone
 			c.start(crashed)
 			if after := c.state(); after.Msgs != before.Msgs || after.NumSubjects != before.NumSubjects || after.Bytes != before.Bytes {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/base/watchdog"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
@@ -54,7 +54,7 @@ func TestStuckShardShows(t *testing.T) {
 func TestStuckDiskShows(t *testing.T) {
 	var gate sync.RWMutex
 	waiting := make(chan struct{}, 1)
-	c := newTestOn(t, vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
+	c := newTestOn(t, simfs.NewFaulty(simfs.NewMem(), func(call simfs.Call) simfs.Fault {
 		if call.Op.Syncs() && strings.HasPrefix(call.Name, "log/") {
 			if !gate.TryRLock() {
 				select {
@@ -65,7 +65,7 @@ func TestStuckDiskShows(t *testing.T) {
 			}
 			gate.RUnlock()
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	gate.Lock()

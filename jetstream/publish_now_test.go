@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
@@ -58,13 +59,13 @@ func (c *testCore) untilOnLoop(subject string) (published int) {
 // file system. Their messages are there after the end of the process.
 func TestAcknowledgedWhileDiskHangs(t *testing.T) {
 	var hangs sync.RWMutex
-	mem := vfs.NewMem()
-	c := newIntervalTest(t, vfs.NewFaulty(mem, func(call vfs.Call) vfs.Fault {
+	mem := simfs.NewMem()
+	c := newIntervalTest(t, simfs.NewFaulty(mem, func(call simfs.Call) simfs.Fault {
 		if path.Base(call.Name) != "staging" { // its writes stand for stores to memory
 			hangs.RLock()
 			defer hangs.RUnlock()
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, MaxMsgsPerSubject: 1})
 	hangs.Lock()
@@ -109,7 +110,7 @@ func TestPublishOnLoops(t *testing.T) {
 		}
 		return all
 	}
-	got, want := answers(newIntervalTest(t, vfs.NewMem())), answers(newTest(t))
+	got, want := answers(newIntervalTest(t, simfs.NewMem())), answers(newTest(t))
 	for i := range want {
 		if got[i] != want[i] {
 			t.Fatalf("answer %d is %s, want %s", i, got[i], want[i])
@@ -119,7 +120,7 @@ func TestPublishOnLoops(t *testing.T) {
 
 // TestLoopWakesShard: a message that a loop has stored is delivered, and expires.
 func TestLoopWakesShard(t *testing.T) {
-	c := newIntervalTest(t, vfs.NewMem())
+	c := newIntervalTest(t, simfs.NewMem())
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	in := c.inbox("deliveries")
 	if m := c.ask(apiPrefix+"CONSUMER.CREATE.S.C",

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
@@ -16,11 +16,11 @@ import (
 func TestStartReadsLittle(t *testing.T) {
 	const n, size, window = 4000, 4096, 100 * time.Millisecond
 	var read atomic.Int64
-	disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if strings.HasSuffix(c.Name, ".blk") && c.Op == vfs.OpRead { // many messages are read so, single ones are mapped
+	disk := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if strings.HasSuffix(c.Name, ".blk") && c.Op == simfs.OpRead { // many messages are read so, single ones are mapped
 			read.Add(c.Len)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	c := newTestCore(t, 1)
 	c.start(disk)

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
@@ -45,7 +45,7 @@ func TestRecorded(t *testing.T) {
 			server.options.Strict, server.options.MaxPayload, server.options.ServerName = true, 1<<20, "server"
 			server.options.Shards, server.options.MaxPending = 2, 64<<20
 			c.options, c.limits = &server.options, server.account
-			c.start(vfs.NewMem())
+			c.start(simfs.NewMem())
 			defer c.stop()
 			(&recording{c: c}).play(string(text))
 		})

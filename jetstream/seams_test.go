@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 )
@@ -30,14 +30,14 @@ func (c *testCore) reserves(subject string) {
 func TestCommitDecides(t *testing.T) {
 	var gate sync.RWMutex // syncs wait while the test holds it
 	var waiting atomic.Int32
-	c := newTestOn(t, vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
+	c := newTestOn(t, simfs.NewFaulty(simfs.NewMem(), func(call simfs.Call) simfs.Fault {
 		if call.Op.Syncs() && strings.HasPrefix(call.Name, "log/") {
 			waiting.Add(1)
 			gate.RLock()
 			defer gate.RUnlock()
 			waiting.Add(-1)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	answers, acks := c.inbox("answer"), c.inbox("ack")
 	request := func(endpoint, body string, meanwhile func()) {
@@ -104,11 +104,11 @@ func TestOutputWaitsForItsOwnStream(t *testing.T) {
 	goOn := make(chan struct{})
 	c := newTestCore(t, 1)
 	c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxPending: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
-	c.start(vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
+	c.start(simfs.NewFaulty(simfs.NewMem(), func(call simfs.Call) simfs.Fault {
 		if call.Op.Syncs() && strings.HasPrefix(call.Name, "log/") && hangs.Load() {
 			<-goOn
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	defer c.stop()
 	release := sync.OnceFunc(func() { close(goOn) })
@@ -149,7 +149,7 @@ func TestDeletionFreesBatchSlots(t *testing.T) {
 	c := newTestCore(t, 1)
 	c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
 		Batches: BatchLimits{Total: 1}}, Unlimited()
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	defer c.stop()
 	for range 2 {
 		c.create(api.StreamConfig{Name: "S", AllowAtomic: true})

@@ -9,19 +9,19 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
 // side is a server with a disk of its own. A leaf node would connect it with the other side.
 type side struct {
 	*testCore
-	disk *vfs.Mem
+	disk *simfs.Mem
 	down atomic.Bool // it gets no messages from the other side
 }
 
 func newSide(t *testing.T) *side {
-	s := &side{testCore: newTestCore(t, 2), disk: vfs.NewMem()}
+	s := &side{testCore: newTestCore(t, 2), disk: simfs.NewMem()}
 	s.start(s.disk)
 	return s
 }
@@ -85,7 +85,7 @@ func (p *testNamespace) forget() {
 func (s *side) crash(random *rand.Rand) {
 	s.down.Store(true)
 	s.drainLoops()
-	left := s.disk.Crash(random, vfs.CrashOptions{Survive: 0.5})
+	left := s.disk.Crash(random, simfs.CrashOptions{Survive: 0.5})
 	_ = s.js.Load().Close() // its disk is gone
 	s.namespace.forget()
 	s.disk = left

@@ -10,33 +10,34 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 )
 
 // sizedDisk is a disk in memory with a size. Only its own files fill it.
 type sizedDisk struct {
-	*vfs.Faulty
-	mem  *vfs.Mem
+	*simfs.Faulty
+	mem  *simfs.Mem
 	size int64
 	peak atomic.Int64
 }
 
 func newSizedDisk(size int64) *sizedDisk {
-	d := &sizedDisk{mem: vfs.NewMem(), size: size}
-	d.Faulty = vfs.NewFaulty(d.mem, func(c vfs.Call) vfs.Fault {
-		if c.Op != vfs.OpAllocate && c.Op != vfs.OpWrite && c.Op != vfs.OpWriteSync {
-			return vfs.Fault{}
+	d := &sizedDisk{mem: simfs.NewMem(), size: size}
+	d.Faulty = simfs.NewFaulty(d.mem, func(c simfs.Call) simfs.Fault {
+		if c.Op != simfs.OpAllocate && c.Op != simfs.OpWrite && c.Op != simfs.OpWriteSync {
+			return simfs.Fault{}
 		}
 		// An open file that was renamed is a segment of the log, which does not grow by writes.
 		if file, err := d.mem.Stat(c.Name); err == nil && c.Off+c.Len > file.Size {
 			used := d.used(".") + c.Off + c.Len - file.Size
 			if used > size {
-				return vfs.Fault{Err: syscall.ENOSPC}
+				return simfs.Fault{Err: syscall.ENOSPC}
 			}
 			d.peak.Store(max(d.peak.Load(), used))
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	return d
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
@@ -45,7 +46,7 @@ func TestRestoredSourceResumesAtItsPosition(t *testing.T) {
 		for _, own := range []string{"own ", ""} {
 			t.Run(fmt.Sprintf("origin %s, empty=%t", fate, own == ""), func(t *testing.T) {
 				c := newTestCore(t, 2)
-				c.startLaggingSource(vfs.NewMem())
+				c.startLaggingSource(simfs.NewMem())
 				if own == "" {
 					c.must("STREAM.PURGE.ALL", nil)
 				}
@@ -77,7 +78,7 @@ func TestRestoredSourceResumesAtItsPosition(t *testing.T) {
 func TestSavedSourceArchives(t *testing.T) {
 	if *keepFormat != "" {
 		c := newTestCore(t, 2)
-		c.startLaggingSource(vfs.NewMem())
+		c.startLaggingSource(simfs.NewMem())
 		for _, name := range []string{"A", "ALL"} {
 			if err := os.WriteFile("testdata/archive-"+name+"-"+*keepFormat+".s2", c.backup(name), 0o644); err != nil {
 				t.Fatal(err)
@@ -86,7 +87,7 @@ func TestSavedSourceArchives(t *testing.T) {
 		c.stop()
 	}
 	c := newTestCore(t, 2)
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	for _, cfg := range []api.StreamConfig{archivedOrigin, archivedCopy} {
 		archive, err := os.ReadFile("testdata/archive-" + cfg.Name + "-v1.s2")
 		if err != nil {
@@ -100,7 +101,7 @@ func TestSavedSourceArchives(t *testing.T) {
 
 func TestSourceWithoutAPositionStartsAtTheFirstMessage(t *testing.T) {
 	c := newTestCore(t, 2)
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	c.create(archivedOrigin)
 	c.stored("A", "backlog")
 	c.create(api.StreamConfig{Name: "ALL", Subjects: archivedCopy.Subjects})
@@ -125,7 +126,7 @@ func TestForgedSourcePositions(t *testing.T) {
 		return out.Bytes()
 	}
 	c := newTestCore(t, 2)
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	c.create(archivedOrigin)
 	for _, position := range []string{`"text"`, `{"seq":-1}`, fmt.Sprintf(`{"seq":1,"identity":"%s"}`, bytes.Repeat([]byte("x"), 2<<20))} {
@@ -145,7 +146,7 @@ func TestForgedSourcePositions(t *testing.T) {
 func TestRestoredSourceKeepsAStartThatItHasNotReached(t *testing.T) {
 	late := api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "A", OptStartSeq: 2}}}
 	c := newTestCore(t, 2)
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	c.create(archivedOrigin)
 	c.stored("A", "old")
 	c.create(late)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/survey"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 )
 
@@ -56,7 +56,7 @@ func TestConsumerLimitsSpareCopies(t *testing.T) {
 func TestOriginChangesToInterest(t *testing.T) {
 	t.Parallel()
 	for _, away := range []bool{false, true} {
-		c, disk := newTestCore(t, 2), vfs.NewMem()
+		c, disk := newTestCore(t, 2), simfs.NewMem()
 		c.start(disk)
 		c.create(api.StreamConfig{Name: "O"})
 		c.storeAll("O", "1")
@@ -90,7 +90,7 @@ func (c *testCore) missed(stream string) [3]uint64 {
 // An origin with interest retention keeps nothing for a copy that has no durable consumer there. Another consumer keeps its front.
 func TestGapWithoutDurableConsumer(t *testing.T) {
 	t.Parallel()
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	o := api.StreamConfig{Name: "O", Subjects: []string{"o.*"}}
 	c.create(o)
@@ -156,7 +156,7 @@ func TestNamedConsumerIsPaced(t *testing.T) {
 // The start stays void through a restart and a change of the filter. Another start counts.
 func TestStartSequenceLapsesWithItsOrigin(t *testing.T) {
 	t.Parallel()
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "O"})
 	c.storeAll("O", "a1 a2 a3 a4 a5")
@@ -195,7 +195,7 @@ func (c *testCore) leaveJobs() {
 
 func TestCopiedJobsLeaveWithTheOldConsumer(t *testing.T) {
 	t.Parallel()
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	c.leaveJobs()
 	c.comesToHold("JOBS", "1 2 3")
@@ -301,7 +301,7 @@ func TestKeptSources(t *testing.T) {
 }
 
 func keepSources(t *testing.T, file string) {
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	o := api.StreamConfig{Name: "O", Subjects: []string{"o.*"}}
 	c.create(o)

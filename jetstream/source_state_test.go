@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/state/replica"
@@ -21,7 +21,7 @@ func holding(msgs uint64) func(*api.StreamInfo) bool {
 
 // The newest message of a stream says nothing about a source that has copied nothing.
 func TestSourceWithoutCopiesBeginsAtItsStart(t *testing.T) {
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	past := time.Unix(1e9, 0)
 	all := api.StreamConfig{Name: "ALL", Subjects: []string{"own"},
@@ -61,7 +61,7 @@ func (c *testCore) forgetRecords(name string) {
 // The name of a consumer does not depend on the other sources. After an earlier release, whose names did, the source removes
 // the consumer that was left behind, and copies nothing twice.
 func TestSourceKeepsOneConsumer(t *testing.T) {
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "OUT", Retention: api.RetentionInterest})
 	all := api.StreamConfig{Name: "ALL", Sources: []*api.StreamSource{{Name: "OUT"}}}
@@ -91,7 +91,7 @@ func TestSourceKeepsOneConsumer(t *testing.T) {
 // A start and a new source do not read old messages, although one source has never copied anything. The test hides a header
 // among the old messages that would move that source.
 func TestStartReadsOnlyAfterTheMark(t *testing.T) {
-	c, disk := newTestCore(t, 2), vfs.NewMem()
+	c, disk := newTestCore(t, 2), simfs.NewMem()
 	c.start(disk)
 	all := api.StreamConfig{Name: "ALL", Subjects: []string{"own"}, Sources: []*api.StreamSource{{Name: "QUIET"}}}
 	c.create(all)

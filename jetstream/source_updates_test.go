@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 )
@@ -220,7 +221,7 @@ func (c *cell) check() {
 // That also holds if the origin is out of reach during the update, and the server restarts before it is back.
 func TestSourceUpdates(t *testing.T) {
 	for _, away := range []bool{false, true} {
-		core, disk := newTestCore(t, 2), vfs.NewMem()
+		core, disk := newTestCore(t, 2), simfs.NewMem()
 		core.start(disk)
 		core.alias("$JS.one.API")
 		core.alias("$JS.two.API")
@@ -333,7 +334,7 @@ func TestKeptClaims(t *testing.T) {
 
 func keepClaims(t *testing.T, file string) {
 	c := &cell{testCore: newTestCore(t, 2), origin: "O", config: api.StreamConfig{Name: "ALL"}, times: map[string]time.Time{}}
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c.start(disk)
 	c.before = "filter=a"
 	c.begin()

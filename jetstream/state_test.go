@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/budget"
@@ -13,7 +14,7 @@ import (
 
 // newSmallCore returns a server with 2 MiB for its state, and with a stream S.
 func newSmallCore(t *testing.T, cfg api.StreamConfig) (*testCore, vfs.FS) {
-	c, disk := newTestCore(t, 1), vfs.NewMem()
+	c, disk := newTestCore(t, 1), simfs.NewMem()
 	c.options = &Options{Shards: 1, ServerName: "small", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
 		MemoryLimit: 16 << 20}
 	c.limits = Unlimited()

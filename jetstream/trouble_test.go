@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/poll"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 )
 
 // testDisk is a disk in memory that a test makes full, or fail.
 type testDisk struct {
-	*vfs.Faulty
+	*simfs.Faulty
 	full  atomic.Bool
 	spare atomic.Bool            // full, but for the room that the spare file took
 	fails atomic.Pointer[string] // writes of names that contain this; nil: none
@@ -22,19 +23,19 @@ type testDisk struct {
 
 func newTestDisk(below vfs.FS) *testDisk {
 	d := &testDisk{}
-	d.Faulty = vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
-		grows := c.Op == vfs.OpAllocate || (c.Op == vfs.OpWrite && path.Base(path.Dir(c.Name)) != "log")
-		writes := c.Op == vfs.OpWrite || c.Op == vfs.OpWriteSync
+	d.Faulty = simfs.NewFaulty(below, func(c simfs.Call) simfs.Fault {
+		grows := c.Op == simfs.OpAllocate || (c.Op == simfs.OpWrite && path.Base(path.Dir(c.Name)) != "log")
+		writes := c.Op == simfs.OpWrite || c.Op == simfs.OpWriteSync
 		if part := d.fails.Load(); part != nil && writes && strings.Contains(c.Name, *part) {
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		if d.full.Load() && c.Op == vfs.OpTruncate && c.Name == "spare" {
+		if d.full.Load() && c.Op == simfs.OpTruncate && c.Name == "spare" {
 			d.spare.Store(true)
 		}
 		if d.full.Load() && grows && !d.spare.Load() {
-			return vfs.Fault{Err: syscall.ENOSPC}
+			return simfs.Fault{Err: syscall.ENOSPC}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	return d
 }
@@ -64,7 +65,7 @@ func (c *testCore) trouble() string {
 // memory streams go on.
 func TestFullDisk(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := newTestDisk(vfs.NewMem())
+	disk := newTestDisk(simfs.NewMem())
 	c.options, c.limits = &Options{Shards: 2, MaxMemory: 1 << 30, MaxStorage: 1 << 30, diskBytes: 64 << 20}, Unlimited()
 	c.start(disk)
 	defer c.stop()
@@ -106,7 +107,7 @@ func TestFullDisk(t *testing.T) {
 // others go on. When it is deleted, nothing is wrong any more.
 func TestFailingStream(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := newTestDisk(vfs.NewMem())
+	disk := newTestDisk(simfs.NewMem())
 	c.start(disk)
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
@@ -134,7 +135,7 @@ func TestFailingStream(t *testing.T) {
 
 // A work queue whose store has stopped cannot remove a message. Its consumer must not settle one.
 func TestFailingWorkQueueKeepsItsMessagesPending(t *testing.T) {
-	c, mem := newTestCore(t, 1), vfs.NewMem()
+	c, mem := newTestCore(t, 1), simfs.NewMem()
 	disk := newTestDisk(mem)
 	c.start(disk)
 	defer func() { c.stop() }()
@@ -158,7 +159,7 @@ func TestFailingWorkQueueKeepsItsMessagesPending(t *testing.T) {
 // pending messages below that position.
 func TestFailingConsumerRefusesUpdates(t *testing.T) {
 	c := newTestCore(t, 1)
-	disk := newTestDisk(vfs.NewMem())
+	disk := newTestDisk(simfs.NewMem())
 	c.start(disk)
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
@@ -177,7 +178,7 @@ func TestFailingConsumerRefusesUpdates(t *testing.T) {
 // a reason, messages can still be read.
 func TestFailingLog(t *testing.T) {
 	c := newTestCore(t, 1)
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	disk := newTestDisk(mem)
 	c.start(disk)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/shard/host"
 )
@@ -24,7 +24,7 @@ func TestRequestersWait(t *testing.T) {
 			c := newTestCore(t, 1)
 			c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30,
 				BufferedBytes: limit}, Unlimited()
-			c.start(vfs.NewMem())
+			c.start(simfs.NewMem())
 			defer c.stop()
 			c.create(api.StreamConfig{Name: "S", AllowDirect: true})
 			c.ask("$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
@@ -68,7 +68,7 @@ func TestGetsWait(t *testing.T) {
 	const messages, size = 3 * host.DirectPage, host.GetsReadingMax / host.DirectPage // one page fills the limit
 	c := newColdCore(t, api.StreamConfig{}, messages, size, ownSubject)
 	reading, goOn := make(chan bool), make(chan bool)
-	hook := func(call vfs.Call) {
+	hook := func(call simfs.Call) {
 		if calledFrom("picker.go") {
 			select {
 			case reading <- true:
@@ -105,7 +105,7 @@ func TestDeferredRequestsWait(t *testing.T) {
 	const limit = 5
 	c := newTestCore(t, 1)
 	c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, RequestsMax: limit}, Unlimited()
-	c.start(vfs.NewMem())
+	c.start(simfs.NewMem())
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S"})
 	js, busy, free := c.js.Load(), make(chan bool), make(chan bool)
@@ -134,12 +134,12 @@ func TestPublishDuringSync(t *testing.T) {
 		var slow atomic.Bool
 		syncing, synced := make(chan bool), make(chan bool)
 		c := newTestCore(t, 1)
-		c.start(vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
-			if call.Op == vfs.OpWriteSync && strings.Contains(call.Name, "seg-") && slow.Swap(false) {
+		c.start(simfs.NewFaulty(simfs.NewMem(), func(call simfs.Call) simfs.Fault {
+			if call.Op == simfs.OpWriteSync && strings.Contains(call.Name, "seg-") && slow.Swap(false) {
 				close(syncing)
 				<-synced
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}))
 		acks := map[rune]*testInbox{}
 		for _, name := range "AB" {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/commitlog"
 )
 
@@ -54,7 +54,7 @@ func (w *world) newDisk() *disk {
 	w.lastID++
 	d := &disk{id: w.lastID, known: map[ServerID]Known{}, replicas: map[GroupID]*stored{}, latency: 2 * ms}
 	if w.realLog {
-		d.real = &realLog{disk: d, files: vfs.NewMem()}
+		d.real = &realLog{disk: d, files: simfs.NewMem()}
 	}
 	return d
 }
@@ -125,7 +125,7 @@ func (d *disk) powerCut() {
 	}
 	if d.real != nil {
 		d.real.write(d.synced)
-		d.real.files = d.real.files.Crash(random, vfs.CrashOptions{Survive: 0.5})
+		d.real.files = d.real.files.Crash(random, simfs.CrashOptions{Survive: 0.5})
 	}
 	d.records = slices.DeleteFunc(d.records, func(r record) bool { return r.mark > d.synced })
 	d.last, d.syncing, d.stalled = d.synced, false, false
@@ -175,7 +175,7 @@ func (d *disk) replay(st *stored, rec *Recovery) {
 // realLog keeps the records of a disk in the commit log. After a crash, they come from its replay.
 type realLog struct {
 	disk    *disk
-	files   *vfs.Mem
+	files   *simfs.Mem
 	log     *commitlog.Log
 	writer  *commitlog.Writer
 	written Mark

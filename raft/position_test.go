@@ -4,14 +4,14 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/commitlog"
 )
 
 // Liveness refuses a directory whose log opens before a position that was synced. So an intact log must never do that,
 // also after empty batches, new segments and a return of its disk space.
 func TestCommitLogOpensAfterItsSyncedPosition(t *testing.T) {
-	random, files, synced := seeds.Rand(t, 1), vfs.NewMem(), commitlog.Position(0)
+	random, files, synced := seeds.Rand(t, 1), simfs.NewMem(), commitlog.Position(0)
 	for range 150 {
 		log, _, err := commitlog.Open(files, "log", commitlog.Options{SegmentBytesMin: 32 << 10, SegmentBytesMax: 64 << 10}, commitlog.Replay{})
 		if err != nil || log.Synced() < synced {
@@ -39,6 +39,6 @@ func TestCommitLogOpensAfterItsSyncedPosition(t *testing.T) {
 		if random.IntN(4) == 0 {
 			_ = log.Close()
 		}
-		files = files.Crash(random, vfs.CrashOptions{Survive: 0.5})
+		files = files.Crash(random, simfs.CrashOptions{Survive: 0.5})
 	}
 }

@@ -30,13 +30,13 @@ func AlignUp(n int64) int64 { return (n + BlockSize - 1) &^ (BlockSize - 1) }
 // AlignDown rounds n down to a multiple of BlockSize.
 func AlignDown(n int64) int64 { return n &^ (BlockSize - 1) }
 
-// checkAligned returns ErrUnaligned unless p and off are aligned for direct
+// CheckAligned returns ErrUnaligned unless p and off are aligned for direct
 // I/O.
-func checkAligned(op, name string, p []byte, off int64) error {
+func CheckAligned(op, name string, p []byte, off int64) error {
 	return checkUnits(op, name, p, off, BlockSize)
 }
 
-// checkUnits is checkAligned for a length that is a multiple of unit.
+// checkUnits is CheckAligned for a length that is a multiple of unit.
 func checkUnits(op, name string, p []byte, off, unit int64) error {
 	address := uintptr(unsafe.Pointer(unsafe.SliceData(p)))
 	if len(p) == 0 || (uint64(address)|uint64(off))&(BlockSize-1) == 0 && int64(len(p))%unit == 0 {

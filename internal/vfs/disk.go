@@ -64,7 +64,7 @@ func (d *Disk) Root() string { return d.root }
 
 func (d *Disk) path(op, name string) (string, error) {
 	park.Share() // the caller will wait for the disk
-	if err := checkName(op, name); err != nil {
+	if err := CheckName(op, name); err != nil {
 		return "", err
 	}
 	if op == "remove" || op == "rename" || op == "mkdir" {
@@ -78,7 +78,7 @@ func (d *Disk) path(op, name string) (string, error) {
 // mayChange returns an error if the disk is read-only, or if its root is displaced.
 func (d *Disk) mayChange(op, name string) error {
 	if d.options.ReadOnly {
-		return pathError(op, name, ErrReadOnly)
+		return PathError(op, name, ErrReadOnly)
 	}
 	return d.Verify()
 }
@@ -90,7 +90,7 @@ func (d *Disk) Open(name string, flag Flag) (File, error) {
 		return nil, err
 	}
 	mode, open := os.O_RDONLY, d.openForReading
-	if flag.writes() {
+	if flag.Writes() {
 		if err := d.mayChange("open", name); err != nil {
 			return nil, err
 		}
@@ -214,7 +214,7 @@ func (d *Disk) SyncDir(dir string) error {
 	if err != nil {
 		return wrap(err)
 	}
-	err = syncFailed(syncFolder(f))
+	err = SyncFailed(syncFolder(f))
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}

@@ -52,7 +52,7 @@ func (f *diskFile) Direct() bool { return f.direct.Load() }
 func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	park.Share()
 	if f.aligned {
-		if err := checkAligned("read", f.name, p, off); err != nil {
+		if err := CheckAligned("read", f.name, p, off); err != nil {
 			return 0, err
 		}
 	}
@@ -66,7 +66,7 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 // WriteAt implements File.
 func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	if f.aligned {
-		if err := checkWrite(f, p, off); err != nil {
+		if err := CheckWrite(f, p, off); err != nil {
 			return 0, err
 		}
 	}
@@ -101,7 +101,7 @@ func (f *diskFile) WriteSync(p []byte, off int64) error {
 }
 
 // Sync implements File.
-func (f *diskFile) Sync() error { return syncFailed(wrap(f.systemFile.Sync())) }
+func (f *diskFile) Sync() error { return SyncFailed(wrap(f.systemFile.Sync())) }
 
 // Truncate implements File.
 func (f *diskFile) Truncate(size int64) error { return wrap(f.systemFile.Truncate(size)) }

@@ -26,7 +26,7 @@ func (*Disk) readDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(nam
 func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
 // SyncData implements File.
-func (f *diskFile) SyncData() error { return syncFailed(f.callSync("fdatasync", fdatasync)) }
+func (f *diskFile) SyncData() error { return SyncFailed(f.callSync("fdatasync", fdatasync)) }
 
 func (f *diskFile) callSync(op string, call func(fd int) error) error {
 	if f.closed.Load() {

@@ -43,7 +43,7 @@ func unmapCounted(b []byte) error {
 // Map implements File.
 func (f *diskFile) Map(size int64) (Mapping, error) {
 	if size == 0 {
-		return bytesMapping{}, nil
+		return BytesMapping{}, nil
 	}
 	have, err := f.Size()
 	if err != nil {
@@ -85,15 +85,17 @@ func (m *diskMapping) Close() error {
 	return unmapCounted(b)
 }
 
-// bytesMapping is a mapping that needs no unmapping.
-type bytesMapping struct{ b []byte }
+// BytesMapping is a Mapping of bytes on the heap.
+type BytesMapping []byte
 
-func (m bytesMapping) Read(p []byte, off int64) error {
-	if off < 0 || off+int64(len(p)) > int64(len(m.b)) {
+// Read implements Mapping.
+func (m BytesMapping) Read(p []byte, off int64) error {
+	if off < 0 || off+int64(len(p)) > int64(len(m)) {
 		return ErrFault
 	}
-	copy(p, m.b[off:])
+	copy(p, m[off:])
 	return nil
 }
 
-func (m bytesMapping) Close() error { return nil }
+// Close implements Mapping.
+func (m BytesMapping) Close() error { return nil }

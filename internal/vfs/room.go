@@ -47,7 +47,8 @@ type syncError struct{ error }
 
 func (e *syncError) Unwrap() error { return e.error }
 
-func syncFailed(err error) error {
+// SyncFailed marks err as the failure of a sync, for NoRoom. It returns nil for nil.
+func SyncFailed(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -5,8 +5,6 @@ package vfs
 import (
 	"bytes"
 	"compress/flate"
-	"math/rand/v2"
-	"strings"
 	"testing"
 )
 
@@ -38,22 +36,5 @@ func TestReserve(t *testing.T) {
 	must(t, w.Close())
 	if packed.Len() < size {
 		t.Errorf("%d bytes are compressed to %d", size, packed.Len())
-	}
-}
-
-// A copy in a new folder survives a power cut whole, whatever its length is.
-func TestCopyFile(t *testing.T) {
-	for _, size := range []int{0, BlockSize, 1 << 20, 1<<20 + BlockSize} {
-		m, content := NewMem(), strings.Repeat("0123456789abcdef", size/16)
-		must(t, WriteFile(m, "from", []byte(content)))
-		from, err := m.Open("from", Direct)
-		must(t, err)
-		must(t, m.Remove("from"))
-		must(t, MakeDirs(m, "a/b"))
-		must(t, CopyFile(m, "a/b/to", from))
-		got, err := ReadFile(m.Crash(rand.New(rand.NewPCG(1, 1)), CrashOptions{}), "a/b/to", 2<<20)
-		if err != nil || string(got) != content {
-			t.Errorf("%d of %d bytes: %v", len(got), size, err)
-		}
 	}
 }

@@ -1,23 +1,7 @@
 package vfs
 
-func validSector(size int64) bool { return size >= 512 && BlockSize%size == 0 }
-
-// SetSector sets the Sector of the files that are opened from now on. A size that no device has means BlockSize.
-// The results of Clone and Crash begin with BlockSize again, like a copy on another device.
-func (m *Mem) SetSector(size int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.sector = size
-}
-
-func (f *memFile) Sector() int64 {
-	if validSector(f.unit) {
-		return f.unit
-	}
-	return BlockSize
-}
-
-func (*overlayFile) Sector() int64 { return BlockSize }
+// ValidSector reports whether a device can have sectors of this size in bytes.
+func ValidSector(size int64) bool { return size >= 512 && BlockSize%size == 0 }
 
 // Sector asks the system once, and only for files whose users want to know.
 func (f *diskFile) Sector() int64 {
@@ -31,8 +15,8 @@ func (f *diskFile) Sector() int64 {
 	return f.unit.Load()
 }
 
-// checkWrite is like checkAligned, but the length may be a multiple of the file's Sector.
-func checkWrite(f File, p []byte, off int64) error {
+// CheckWrite is like CheckAligned, but the length may be a multiple of the file's Sector.
+func CheckWrite(f File, p []byte, off int64) error {
 	unit := int64(BlockSize)
 	if len(p)%BlockSize != 0 {
 		unit = f.Sector()

@@ -50,12 +50,12 @@ func deviceSector(dir string, align int64) int64 {
 			return BlockSize
 		}
 		size, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-		if err != nil || !validSector(size) {
+		if err != nil || !ValidSector(size) {
 			return BlockSize
 		}
 		sector = max(sector, size)
 	}
-	if !validSector(align) {
+	if !ValidSector(align) {
 		return BlockSize
 	}
 	return sector

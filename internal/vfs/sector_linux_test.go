@@ -39,28 +39,3 @@ func TestSubmitsSectors(t *testing.T) {
 		}
 	}
 }
-
-func TestSectorsBeginAtBlocks(t *testing.T) {
-	disk, err := OpenDisk(t.TempDir(), DiskOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	small := NewMem()
-	small.SetSector(512)
-	for _, fsys := range []FS{disk, NewMem(), small} {
-		file, err := fsys.Open("file", Create|Direct)
-		if err != nil {
-			t.Fatal(err)
-		}
-		p := Buffer(int(file.Sector()))
-		t.Logf("%T has sectors of %d bytes", fsys, len(p))
-		for _, err := range []error{file.WriteSync(p, 512), file.WriteSync(p[:len(p)/2], 0)} {
-			if !errors.Is(err, ErrUnaligned) {
-				t.Errorf("%T: %v, want ErrUnaligned", fsys, err)
-			}
-		}
-		if err := errors.Join(file.WriteSync(p, BlockSize), file.Close()); err != nil {
-			t.Error(err)
-		}
-	}
-}

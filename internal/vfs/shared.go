@@ -35,10 +35,16 @@ func Share(f File, size int64) (Shared, error) {
 			return s, nil
 		}
 		return writtenShared{file: f, mayWait: true}, nil
-	case *memFile, *faultyFile:
+	case simulatedFile:
 		return writtenShared{file: f}, nil
 	}
 	return nil, fmt.Errorf("vfs: share %s: %w", f.Name(), errors.ErrUnsupported)
+}
+
+// simulatedFile is a file of package simfs.
+type simulatedFile interface {
+	File
+	Simulated()
 }
 
 // writtenShared is a Shared without a mapping. Simulated crashes and faults reach its writes.

@@ -1,40 +1,46 @@
-package vfs
+package vfs_test
 
 import (
 	"bytes"
 	"errors"
 	"io"
 	"io/fs"
+	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
+
+	"peregrine/internal/testworld/simfs"
+	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/overlay"
 )
 
 // implementations are the file systems that must answer alike.
-func implementations(t *testing.T) map[string]FS {
-	direct, err := OpenDisk(t.TempDir(), DiskOptions{Logf: t.Logf})
+func implementations(t *testing.T) map[string]vfs.FS {
+	direct, err := vfs.OpenDisk(t.TempDir(), vfs.DiskOptions{Logf: t.Logf})
 	must(t, err)
-	buffered, err := OpenDisk(t.TempDir(), DiskOptions{Buffered: true})
+	buffered, err := vfs.OpenDisk(t.TempDir(), vfs.DiskOptions{Buffered: true})
 	must(t, err)
-	under, err := OpenDisk(t.TempDir(), DiskOptions{})
+	under, err := vfs.OpenDisk(t.TempDir(), vfs.DiskOptions{})
 	must(t, err)
-	overlay, err := NewOverlay(NewMem())
+	over, err := overlay.New(simfs.NewMem())
 	must(t, err)
-	return map[string]FS{
-		"overlay":         overlay,
+	return map[string]vfs.FS{
+		"overlay":         over,
 		"disk":            direct,
 		"disk, buffered":  buffered,
-		"memory":          NewMem(),
-		"faulty(memory)":  NewFaulty(NewMem(), nil),
-		"faulty(disk)":    NewFaulty(under, func(Call) Fault { return Fault{} }),
-		"memory, cloned":  NewMem().Clone(),
-		"memory, crashed": NewMem().Crash(seeded(t), CrashOptions{Survive: 0.5}),
+		"memory":          simfs.NewMem(),
+		"faulty(memory)":  simfs.NewFaulty(simfs.NewMem(), nil),
+		"faulty(disk)":    simfs.NewFaulty(under, func(simfs.Call) simfs.Fault { return simfs.Fault{} }),
+		"memory, cloned":  simfs.NewMem().Clone(),
+		"memory, crashed": simfs.NewMem().Crash(rand.New(rand.NewPCG(1, 0)), simfs.CrashOptions{Survive: 0.5}),
 	}
 }
 
 func TestSuite(t *testing.T) {
 	cases := []struct {
 		name string
-		run  func(t *testing.T, fsys FS)
+		run  func(t *testing.T, fsys vfs.FS)
 	}{
 		{"read and write", suiteReadWrite},
 		{"direct", suiteDirect},
@@ -68,9 +74,9 @@ func wantIs(t *testing.T, err, want error) {
 	}
 }
 
-func create(t *testing.T, fsys FS, name string, content string) File {
+func create(t *testing.T, fsys vfs.FS, name string, content string) vfs.File {
 	t.Helper()
-	f, err := fsys.Open(name, Create|Exclusive)
+	f, err := fsys.Open(name, vfs.Create|vfs.Exclusive)
 	must(t, err)
 	t.Cleanup(func() { f.Close() })
 	if content != "" {
@@ -83,16 +89,16 @@ func create(t *testing.T, fsys FS, name string, content string) File {
 	return f
 }
 
-func wantContent(t *testing.T, fsys FS, name, want string) {
+func wantContent(t *testing.T, fsys vfs.FS, name, want string) {
 	t.Helper()
-	got, err := ReadFile(fsys, name, 1<<20)
+	got, err := vfs.ReadFile(fsys, name, 1<<20)
 	must(t, err)
 	if string(got) != want {
 		t.Fatalf("%s holds %q, want %q", name, got, want)
 	}
 }
 
-func suiteReadWrite(t *testing.T, fsys FS) {
+func suiteReadWrite(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a", "hello")
 	must(t, f.WriteSync([]byte("HE"), 0))
 	_, err := f.WriteAt([]byte("end"), 8)
@@ -122,35 +128,35 @@ func suiteReadWrite(t *testing.T, fsys FS) {
 	}
 }
 
-func suiteDirect(t *testing.T, fsys FS) {
-	f, err := fsys.Open("d", Create|Direct)
+func suiteDirect(t *testing.T, fsys vfs.FS) {
+	f, err := fsys.Open("d", vfs.Create|vfs.Direct)
 	must(t, err)
 	defer f.Close()
-	p := Buffer(2 * BlockSize)
+	p := vfs.Buffer(2 * vfs.BlockSize)
 	for i := range p {
 		p[i] = byte(i / 7)
 	}
-	_, err = f.WriteAt(p, BlockSize)
+	_, err = f.WriteAt(p, vfs.BlockSize)
 	must(t, err)
-	must(t, f.WriteSync(p[:BlockSize], 0))
-	q := Buffer(4 * BlockSize)
+	must(t, f.WriteSync(p[:vfs.BlockSize], 0))
+	q := vfs.Buffer(4 * vfs.BlockSize)
 	n, err := f.ReadAt(q, 0)
-	if n != 3*BlockSize || err != io.EOF {
+	if n != 3*vfs.BlockSize || err != io.EOF {
 		t.Fatalf("read %d %v", n, err)
 	}
-	if !bytes.Equal(q[:BlockSize], p[:BlockSize]) || !bytes.Equal(q[BlockSize:3*BlockSize], p) {
+	if !bytes.Equal(q[:vfs.BlockSize], p[:vfs.BlockSize]) || !bytes.Equal(q[vfs.BlockSize:3*vfs.BlockSize], p) {
 		t.Fatal("other bytes came back")
 	}
 	_, err = f.WriteAt(p, 1)
-	wantIs(t, err, ErrUnaligned)
+	wantIs(t, err, vfs.ErrUnaligned)
 	_, err = f.WriteAt(p[:10], 0)
-	wantIs(t, err, ErrUnaligned)
-	wantIs(t, f.WriteSync(p[8:BlockSize], 0), ErrUnaligned)
-	_, err = f.ReadAt(p[1:BlockSize+1], 0)
-	wantIs(t, err, ErrUnaligned)
+	wantIs(t, err, vfs.ErrUnaligned)
+	wantIs(t, f.WriteSync(p[8:vfs.BlockSize], 0), vfs.ErrUnaligned)
+	_, err = f.ReadAt(p[1:vfs.BlockSize+1], 0)
+	wantIs(t, err, vfs.ErrUnaligned)
 }
 
-func suiteLengths(t *testing.T, fsys FS) {
+func suiteLengths(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a", "hello")
 	size := func(want int64) {
 		t.Helper()
@@ -175,40 +181,40 @@ func suiteLengths(t *testing.T, fsys FS) {
 	}
 }
 
-func suiteOpen(t *testing.T, fsys FS) {
+func suiteOpen(t *testing.T, fsys vfs.FS) {
 	_, err := fsys.Open("a", 0)
 	wantIs(t, err, fs.ErrNotExist)
-	_, err = fsys.Open("a", Write)
+	_, err = fsys.Open("a", vfs.Write)
 	wantIs(t, err, fs.ErrNotExist)
-	_, err = fsys.Open("no/a", Create)
+	_, err = fsys.Open("no/a", vfs.Create)
 	wantIs(t, err, fs.ErrNotExist)
 	create(t, fsys, "a", "x")
-	_, err = fsys.Open("a", Create|Exclusive)
+	_, err = fsys.Open("a", vfs.Create|vfs.Exclusive)
 	wantIs(t, err, fs.ErrExist)
-	_, err = fsys.Open("a", Create|Exclusive|Direct)
+	_, err = fsys.Open("a", vfs.Create|vfs.Exclusive|vfs.Direct)
 	wantIs(t, err, fs.ErrExist)
-	f, err := fsys.Open("a", Create)
+	f, err := fsys.Open("a", vfs.Create)
 	must(t, err)
 	must(t, f.Close())
 	wantContent(t, fsys, "a", "x")
 	for _, bad := range []string{"", "/a", "../a", "b/../../a", "a/", "b//c"} {
-		_, err := fsys.Open(bad, Create)
-		wantIs(t, err, ErrPath)
-		wantIs(t, fsys.Remove(bad), ErrPath)
-		wantIs(t, fsys.Rename("a", bad), ErrPath)
-		wantIs(t, fsys.Rename(bad, "a"), ErrPath)
-		wantIs(t, fsys.MkdirAll(bad), ErrPath)
-		wantIs(t, fsys.SyncDir(bad), ErrPath)
+		_, err := fsys.Open(bad, vfs.Create)
+		wantIs(t, err, vfs.ErrPath)
+		wantIs(t, fsys.Remove(bad), vfs.ErrPath)
+		wantIs(t, fsys.Rename("a", bad), vfs.ErrPath)
+		wantIs(t, fsys.Rename(bad, "a"), vfs.ErrPath)
+		wantIs(t, fsys.MkdirAll(bad), vfs.ErrPath)
+		wantIs(t, fsys.SyncDir(bad), vfs.ErrPath)
 		_, err = fsys.List(bad)
-		wantIs(t, err, ErrPath)
+		wantIs(t, err, vfs.ErrPath)
 		_, err = fsys.Stat(bad)
-		wantIs(t, err, ErrPath)
+		wantIs(t, err, vfs.ErrPath)
 		_, err = fsys.Lock(bad)
-		wantIs(t, err, ErrPath)
+		wantIs(t, err, vfs.ErrPath)
 	}
 }
 
-func suiteNames(t *testing.T, fsys FS) {
+func suiteNames(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a", "one")
 	create(t, fsys, "b", "two")
 	must(t, fsys.Rename("a", "b"))
@@ -231,7 +237,7 @@ func suiteNames(t *testing.T, fsys FS) {
 	must(t, err)
 }
 
-func suiteDirectories(t *testing.T, fsys FS) {
+func suiteDirectories(t *testing.T, fsys vfs.FS) {
 	must(t, fsys.MkdirAll("x/y/z"))
 	must(t, fsys.MkdirAll("x/y/z"))
 	must(t, fsys.MkdirAll("."))
@@ -241,7 +247,7 @@ func suiteDirectories(t *testing.T, fsys FS) {
 	}
 	entries, err := fsys.List("x")
 	must(t, err)
-	want := []Entry{{Name: "f", Size: 5}, {Name: "y", Dir: true}}
+	want := []vfs.Entry{{Name: "f", Size: 5}, {Name: "y", Dir: true}}
 	if !slices.Equal(entries, want) {
 		t.Fatalf("entries %v, want %v", entries, want)
 	}
@@ -257,7 +263,7 @@ func suiteDirectories(t *testing.T, fsys FS) {
 		t.Fatal("removed a directory that is not empty")
 	}
 	if _, err := fsys.Open("x", 0); err == nil {
-		if f, _ := fsys.Open("x", Write); f != nil {
+		if f, _ := fsys.Open("x", vfs.Write); f != nil {
 			t.Fatal("opened a directory to write")
 		}
 	}
@@ -267,8 +273,8 @@ func suiteDirectories(t *testing.T, fsys FS) {
 		t.Fatal("a directory moved below itself")
 	}
 	must(t, fsys.SyncDir("w/y"))
-	must(t, RemoveAll(fsys, "w"))
-	must(t, RemoveAll(fsys, "w"))
+	must(t, vfs.RemoveAll(fsys, "w"))
+	must(t, vfs.RemoveAll(fsys, "w"))
 	entries, err = fsys.List(".")
 	must(t, err)
 	if len(entries) != 0 {
@@ -281,10 +287,10 @@ func suiteDirectories(t *testing.T, fsys FS) {
 	}
 }
 
-func suiteMap(t *testing.T, fsys FS) {
+func suiteMap(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a", "hello")
 	m, err := f.Map(4)
-	if mappedMax == 0 && errors.Is(err, errors.ErrUnsupported) { // a disk of Windows
+	if runtime.GOOS == "windows" && errors.Is(err, errors.ErrUnsupported) { // a disk
 		return
 	}
 	must(t, err)
@@ -293,21 +299,21 @@ func suiteMap(t *testing.T, fsys FS) {
 	if string(b) != "ell" {
 		t.Fatalf("mapped %q", b)
 	}
-	wantIs(t, m.Read(b, 2), ErrFault)
+	wantIs(t, m.Read(b, 2), vfs.ErrFault)
 	must(t, m.Close())
 	_, err = f.Map(6)
-	wantIs(t, err, ErrFault)
+	wantIs(t, err, vfs.ErrFault)
 	m, err = f.Map(0)
 	must(t, err)
-	wantIs(t, m.Read(b, 0), ErrFault)
+	wantIs(t, m.Read(b, 0), vfs.ErrFault)
 	must(t, m.Close())
 }
 
-func suiteLock(t *testing.T, fsys FS) {
+func suiteLock(t *testing.T, fsys vfs.FS) {
 	lock, err := fsys.Lock("LOCK")
 	must(t, err)
 	second, err := fsys.Lock("LOCK")
-	wantIs(t, err, ErrLocked)
+	wantIs(t, err, vfs.ErrLocked)
 	if second != nil {
 		t.Errorf("a lock with an error: %v", second)
 	}
@@ -317,20 +323,20 @@ func suiteLock(t *testing.T, fsys FS) {
 	must(t, lock.Close())
 }
 
-func suiteHelpers(t *testing.T, fsys FS) {
-	must(t, WriteFile(fsys, "a", []byte("one")))
-	must(t, WriteFile(fsys, "a", []byte("two!")))
+func suiteHelpers(t *testing.T, fsys vfs.FS) {
+	must(t, vfs.WriteFile(fsys, "a", []byte("one")))
+	must(t, vfs.WriteFile(fsys, "a", []byte("two!")))
 	wantContent(t, fsys, "a", "two!")
 	create(t, fsys, "a.new", "left by a crash, and longer")
-	must(t, WriteFile(fsys, "a", []byte("3")))
+	must(t, vfs.WriteFile(fsys, "a", []byte("3")))
 	wantContent(t, fsys, "a", "3")
-	_, err := ReadFile(fsys, "a", 0)
-	wantIs(t, err, ErrTooLong)
-	_, err = ReadFile(fsys, "none", 1)
+	_, err := vfs.ReadFile(fsys, "a", 0)
+	wantIs(t, err, vfs.ErrTooLong)
+	_, err = vfs.ReadFile(fsys, "none", 1)
 	wantIs(t, err, fs.ErrNotExist)
 }
 
-func suiteClosed(t *testing.T, fsys FS) {
+func suiteClosed(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a", "hello")
 	must(t, f.Close())
 	_, err := f.ReadAt(make([]byte, 1), 0)

@@ -155,13 +155,18 @@ type Space struct {
 	Reserved int64
 }
 
-// checkName returns ErrPath for names that could lead outside the root.
-func checkName(op, name string) error {
+// CheckName returns ErrPath for names that could lead outside the root.
+func CheckName(op, name string) error {
 	if !fs.ValidPath(name) {
 		return fmt.Errorf("vfs: %s %q: %w", op, name, ErrPath)
 	}
 	return nil
 }
 
-// writes reports whether the flag allows writing.
-func (f Flag) writes() bool { return f&(Write|Create) != 0 }
+// PathError returns err as the result of the call op on a name.
+func PathError(op, name string, err error) error {
+	return fmt.Errorf("vfs: %w", &fs.PathError{Op: op, Path: name, Err: err})
+}
+
+// Writes reports whether the flag allows writing.
+func (f Flag) Writes() bool { return f&(Write|Create) != 0 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // With ReadAhead, Open reads the next part of the log while the first records are still being
@@ -18,14 +18,14 @@ func TestReadAhead(t *testing.T) {
 	var mu sync.Mutex
 	further := make(chan struct{}) // closed when the second part is read
 	watching, watched := false, false
-	disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
+	disk := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
 		mu.Lock()
 		defer mu.Unlock()
-		if watching && !watched && c.Op == vfs.OpRead && c.Off >= windowBytes {
+		if watching && !watched && c.Op == simfs.OpRead && c.Off >= windowBytes {
 			watched = true
 			close(further)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	log, _, err := Open(disk, "log", Options{SegmentBytesMin: 8 << 20}, Replay{})
 	must(t, err)

@@ -4,13 +4,13 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // A shard that Alone names is not woken. So Alone must name a writer only while an event for it is certain.
 func TestAlone(t *testing.T) {
 	during := func() error { return nil }
-	disk := vfs.NewFaulty(vfs.NewMem(), func(vfs.Call) vfs.Fault { return vfs.Fault{Err: during()} })
+	disk := simfs.NewFaulty(simfs.NewMem(), func(simfs.Call) simfs.Fault { return simfs.Fault{Err: during()} })
 	log, _, err := Open(disk, "log", Options{}, Replay{})
 	must(t, err)
 	a, b := log.NewWriter(nil), log.NewWriter(nil)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"peregrine/internal/base/invariant"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 func TestFailedAssertionStopsTheLog(t *testing.T) {
@@ -35,7 +35,7 @@ func TestFailedAssertionStopsTheLog(t *testing.T) {
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			w := newWorld(vfs.NewMem(), smallOptions(), 1)
+			w := newWorld(simfs.NewMem(), smallOptions(), 1)
 			must(t, w.open())
 			var b Batch
 			owner := w.writer.Owner(1)

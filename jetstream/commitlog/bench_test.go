@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/machine"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -246,7 +247,7 @@ func BenchmarkLarge(b *testing.B) {
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{16, 128, 1024, 16384} {
 		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {
-			log, _, err := Open(nowhere{vfs.NewMem()}, "log", Options{}, Replay{})
+			log, _, err := Open(nowhere{simfs.NewMem()}, "log", Options{}, Replay{})
 			must(b, err)
 			w := log.NewWriter(nil)
 			o := w.Owner(1)

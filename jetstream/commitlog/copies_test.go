@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -23,10 +24,10 @@ func TestTwoCrashesLeaveAValidCopy(t *testing.T) {
 func (l life) crashesTwice() (failed error) {
 	mem := l.disk()
 	var first *world
-	fsys := l.atCopyWrites(mem, &failed, func(c vfs.Call) error {
+	fsys := l.atCopyWrites(mem, &failed, func(c simfs.Call) error {
 		random := rand.New(rand.NewPCG(l.seed, uint64(c.Number)))
 		afterKill := mem.Clone()
-		afterPowerCut := mem.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
+		afterPowerCut := mem.Clone().Crash(random, simfs.CrashOptions{Survive: 0.5})
 		return errors.Join(
 			l.killsRepair(first.fork(random), afterPowerCut.Clone()),
 			l.crashesAgain(first.fork(random), afterKill),
@@ -40,18 +41,18 @@ func (l life) crashesTwice() (failed error) {
 
 // killsRepair restarts on disk, and kills the process in each write of a first header. Whenever the next start writes the second
 // header of that file, the first one must be valid on disk.
-func (l life) killsRepair(w *world, disk *vfs.Mem) (failed error) {
-	w.fs = l.atCopyWrites(disk, &failed, func(repair vfs.Call) (err error) {
+func (l life) killsRepair(w *world, disk *simfs.Mem) (failed error) {
+	w.fs = l.atCopyWrites(disk, &failed, func(repair simfs.Call) (err error) {
 		if repair.Off != 0 || !strings.HasSuffix(repair.Name, segmentSuffix) {
 			return nil
 		}
 		afterKill := disk.Clone()
 		next := w.fork(w.random)
-		next.fs = l.atCopyWrites(afterKill, &err, func(c vfs.Call) error {
+		next.fs = l.atCopyWrites(afterKill, &err, func(c simfs.Call) error {
 			if c.Name != repair.Name || c.Off == 0 {
 				return nil
 			}
-			return checkFirstHeader(afterKill.Clone().Crash(w.random, vfs.CrashOptions{}), c.Name)
+			return checkFirstHeader(afterKill.Clone().Crash(w.random, simfs.CrashOptions{}), c.Name)
 		})
 		opened := next.open()
 		return errors.Join(err, opened)
@@ -60,7 +61,7 @@ func (l life) killsRepair(w *world, disk *vfs.Mem) (failed error) {
 	return errors.Join(failed, err)
 }
 
-func checkFirstHeader(disk *vfs.Mem, name string) error {
+func checkFirstHeader(disk *simfs.Mem, name string) error {
 	file, err := disk.Open(name, vfs.Write)
 	if err != nil {
 		return err
@@ -87,7 +88,7 @@ func TestFailedSyncAndCrashLeaveAValidCopy(t *testing.T) {
 func (l life) failsAndCrashes() (failed error) {
 	mem := l.disk()
 	var first *world
-	fsys := l.atCopyWrites(mem, &failed, func(c vfs.Call) error {
+	fsys := l.atCopyWrites(mem, &failed, func(c simfs.Call) error {
 		disk := mem.Clone()
 		name := strings.TrimSuffix(c.Name, freshSuffix) // an open file keeps the name that it was created with
 		if err := failSync(disk, name); err != nil {
@@ -101,12 +102,12 @@ func (l life) failsAndCrashes() (failed error) {
 }
 
 // failSync lets a sync of a file fail, so that no later sync makes its pending writes durable.
-func failSync(disk *vfs.Mem, name string) error {
-	file, err := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+func failSync(disk *simfs.Mem, name string) error {
+	file, err := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		if c.Op.Syncs() {
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}).Open(name, vfs.Write)
 	if err != nil {
 		return err
@@ -119,11 +120,11 @@ func failSync(disk *vfs.Mem, name string) error {
 }
 
 // crashesAgain restarts on disk, and cuts the power in each write of a copy.
-func (l life) crashesAgain(w *world, disk *vfs.Mem) (failed error) {
-	w.fs = l.atCopyWrites(disk, &failed, func(c vfs.Call) error {
+func (l life) crashesAgain(w *world, disk *simfs.Mem) (failed error) {
+	w.fs = l.atCopyWrites(disk, &failed, func(c simfs.Call) error {
 		random := rand.New(rand.NewPCG(w.random.Uint64(), uint64(c.Number)))
 		last := w.fork(random)
-		last.fs = disk.Clone().Crash(random, vfs.CrashOptions{Survive: 0.5})
+		last.fs = disk.Clone().Crash(random, simfs.CrashOptions{Survive: 0.5})
 		if err := last.open(); err != nil {
 			return err
 		}
@@ -140,10 +141,10 @@ func (l life) crashesAgain(w *world, disk *vfs.Mem) (failed error) {
 }
 
 // atCopyWrites returns disk with a hook that calls crash between each write of a copy and its sync. It sets failed to the first error.
-func (l life) atCopyWrites(disk *vfs.Mem, failed *error, crash func(vfs.Call) error) vfs.FS {
-	return vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		fault := vfs.Fault{Skip: l.skip != nil && c.Op.Syncs() && l.skip(c)}
-		if *failed != nil || c.Op != vfs.OpWriteSync || c.Off >= segmentHead {
+func (l life) atCopyWrites(disk *simfs.Mem, failed *error, crash func(simfs.Call) error) vfs.FS {
+	return simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		fault := simfs.Fault{Skip: l.skip != nil && c.Op.Syncs() && l.skip(c)}
+		if *failed != nil || c.Op != simfs.OpWriteSync || c.Off >= segmentHead {
 			return fault
 		}
 		fault.Crash = true

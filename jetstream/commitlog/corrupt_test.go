@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
 // exhibit is a small closed or killed log with everything known about it.
 type exhibit struct {
-	disk    *vfs.Mem
+	disk    *simfs.Mem
 	options Options
 	model   []*modelRecord
 	batches []span // of records, without the headers
@@ -28,7 +29,7 @@ func (s span) has(p Position) bool { return p >= s.from && p < s.to }
 
 // newExhibit makes a log of so many batches in small segments.
 func newExhibit(t testing.TB, seed uint64, batches int, clean bool) *exhibit {
-	x := &exhibit{disk: vfs.NewMem(), options: smallOptions()}
+	x := &exhibit{disk: simfs.NewMem(), options: smallOptions()}
 	x.options.SegmentBytesMin, x.options.SegmentBytesMax = 24<<10, 24<<10
 	w := newWorld(x.disk, x.options, seed)
 	must(t, w.open())
@@ -90,7 +91,7 @@ func openCorrupt(disk vfs.FS, options Options) (*Log, *outcome, error) {
 // judge opens a corrupted copy of the exhibit: nothing may be invented, and what
 // is missing must be in a fenced range, or, if the last batch may be cut, in
 // that. It returns the positions that are missing. Every fourth log is used on.
-func (x *exhibit) judge(disk *vfs.Mem, mayCut bool) ([]Position, error) {
+func (x *exhibit) judge(disk *simfs.Mem, mayCut bool) ([]Position, error) {
 	log, o, err := openCorrupt(disk, x.options)
 	if err != nil {
 		return nil, err
@@ -346,10 +347,10 @@ func TestMisplacedBlocks(t *testing.T) {
 		for _, target := range files {
 			for from := int64(0); from < source.Size; from += vfs.BlockSize {
 				for to := int64(0); to < target.Size; to += vfs.BlockSize * stride(t, 1, 2) {
-					for _, then := range []*vfs.Mem{x.disk, old.disk} {
+					for _, then := range []*simfs.Mem{x.disk, old.disk} {
 						disk := x.disk.Clone()
-						err := disk.CopyBlock(then, vfs.Position{Name: testDir + "/" + source.Name, Off: from},
-							vfs.Position{Name: testDir + "/" + target.Name, Off: to}, vfs.BlockSize)
+						err := disk.CopyBlock(then, simfs.Position{Name: testDir + "/" + source.Name, Off: from},
+							simfs.Position{Name: testDir + "/" + target.Name, Off: to}, vfs.BlockSize)
 						if err != nil {
 							continue // the old log had no such block
 						}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -24,8 +25,8 @@ type life struct {
 	openings int
 	acts     int
 	sector   int
-	device   int64               // the sector that the disk reports
-	skip     func(vfs.Call) bool // syncs that a mutant leaves out
+	device   int64                 // the sector that the disk reports
+	skip     func(simfs.Call) bool // syncs that a mutant leaves out
 }
 
 func lives(t testing.TB) []life {
@@ -47,15 +48,15 @@ func lives(t testing.TB) []life {
 	return all
 }
 
-func (l life) disk() *vfs.Mem {
-	mem := vfs.NewMem()
+func (l life) disk() *simfs.Mem {
+	mem := simfs.NewMem()
 	mem.SetSector(l.device)
 	return mem
 }
 
 // calls runs the script to its end and returns how many calls it makes.
 func (l life) calls() (int64, error) {
-	fsys := vfs.NewFaulty(l.disk(), nil)
+	fsys := simfs.NewFaulty(l.disk(), nil)
 	err := newWorld(fsys, l.options, l.seed).script(l.openings, l.acts)
 	return fsys.Calls(), err
 }
@@ -76,7 +77,7 @@ func (l life) crashes(survive float64) (failed error) {
 		random := rand.New(rand.NewPCG(l.seed, uint64(n)))
 		after := mem.Clone() // its locks are gone
 		if survive != killed {
-			after = after.Crash(random, vfs.CrashOptions{Survive: survive, Sector: l.sector})
+			after = after.Crash(random, simfs.CrashOptions{Survive: survive, Sector: l.sector})
 		}
 		if n%3 == 0 { // the directory goes on with either size
 			after.SetSector(512)
@@ -86,9 +87,9 @@ func (l life) crashes(survive float64) (failed error) {
 		}
 		return nil
 	}
-	fsys := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
+	fsys := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
 		skip := l.skip != nil && c.Op.Syncs() && l.skip(c)
-		return vfs.Fault{Skip: skip, Crash: true, After: func() error { return cut(c.Number) }}
+		return simfs.Fault{Skip: skip, Crash: true, After: func() error { return cut(c.Number) }}
 	})
 	w = newWorld(fsys, l.options, l.seed)
 	if err := w.script(l.openings, l.acts); err != nil {
@@ -100,9 +101,9 @@ func (l life) crashes(survive float64) (failed error) {
 
 // goOn opens the log on what a crash left, uses it, and after a power cut that
 // leaves only what was synced opens it once more. skip is as in life.
-func (w *world) goOn(disk *vfs.Mem, clean bool, skip func(vfs.Call) bool) error {
-	w.fs = vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		return vfs.Fault{Skip: skip != nil && c.Op.Syncs() && skip(c)}
+func (w *world) goOn(disk *simfs.Mem, clean bool, skip func(simfs.Call) bool) error {
+	w.fs = simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		return simfs.Fault{Skip: skip != nil && c.Op.Syncs() && skip(c)}
 	})
 	if err := w.open(); err != nil {
 		return fmt.Errorf("after the crash: %w", err)
@@ -120,7 +121,7 @@ func (w *world) goOn(disk *vfs.Mem, clean bool, skip func(vfs.Call) bool) error 
 			return err
 		}
 	}
-	w.fs = disk.Crash(w.random, vfs.CrashOptions{})
+	w.fs = disk.Crash(w.random, simfs.CrashOptions{})
 	if err := w.open(); err != nil {
 		return fmt.Errorf("after the second crash: %w", err)
 	}
@@ -142,7 +143,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 	for _, l := range lives(t) {
 		total, err := l.calls()
 		must(t, err)
-		for _, fault := range []vfs.Fault{
+		for _, fault := range []simfs.Fault{
 			{Err: syscall.EIO}, {Err: syscall.ENOSPC}, {Err: syscall.EIO, Short: vfs.BlockSize},
 		} {
 			for n := int64(1); n <= total; n++ {
@@ -154,13 +155,13 @@ func TestFaultAtEveryCall(t *testing.T) {
 	}
 }
 
-func (l life) fault(n int64, fault vfs.Fault) error {
+func (l life) fault(n int64, fault simfs.Fault) error {
 	mem := l.disk()
-	fsys := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
+	fsys := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
 		if c.Number == n {
 			return fault
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	w := newWorld(fsys, l.options, l.seed)
 	err := w.script(l.openings, l.acts)
@@ -169,18 +170,18 @@ func (l life) fault(n int64, fault vfs.Fault) error {
 	}
 	random := rand.New(rand.NewPCG(l.seed, uint64(n)))
 	survive := []float64{0, 0.5}[n%2]
-	return w.goOn(mem.Crash(random, vfs.CrashOptions{Survive: survive, Sector: l.sector}), true, nil)
+	return w.goOn(mem.Crash(random, simfs.CrashOptions{Survive: survive, Sector: l.sector}), true, nil)
 }
 
 // evidenceScenario has a log set a damaged segment aside. Wherever the power is cut after
 // that, the file is there.
-func evidenceScenario(t *testing.T, skip func(vfs.Call) bool) error {
+func evidenceScenario(t *testing.T, skip func(simfs.Call) bool) error {
 	x := newExhibit(t, 5, 8, true)
 	name := x.fileOf(t, x.batches[0].from)
 	must(t, x.disk.FlipBit(name, 8*(x.batches[0].from.Offset()+recordHead-1)))
 	damaged, err := vfs.ReadFile(x.disk, name, 1<<20)
 	must(t, err)
-	log, _, err := openCorrupt(vfs.NewFaulty(x.disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} }), x.options)
+	log, _, err := openCorrupt(simfs.NewFaulty(x.disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} }), x.options)
 	if err != nil {
 		return err
 	}
@@ -191,7 +192,7 @@ func evidenceScenario(t *testing.T, skip func(vfs.Call) bool) error {
 	log.DamageNoted()
 	for log.Step() || log.Prepare() {
 	}
-	disk := x.disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+	disk := x.disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 	kept, err := disk.List(path.Join(testDir, quarantineDir))
 	if err != nil || len(kept) != 1 {
 		return fmt.Errorf("evidence: %v, %v", kept, err)
@@ -210,12 +211,12 @@ func TestEverySyncIsNeeded(t *testing.T) {
 		t.Skip("runs the crash test once per sync")
 	}
 	sites := map[string]bool{}
-	note := func(c vfs.Call) bool {
+	note := func(c simfs.Call) bool {
 		sites[siteOf(c)] = true
 		return false
 	}
 	for _, l := range lives(t) {
-		fsys := vfs.NewFaulty(l.disk(), func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && note(c)} })
+		fsys := simfs.NewFaulty(l.disk(), func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && note(c)} })
 		must(t, newWorld(fsys, l.options, l.seed).script(l.openings, l.acts))
 	}
 	must(t, evidenceScenario(t, note))
@@ -232,9 +233,9 @@ func TestEverySyncIsNeeded(t *testing.T) {
 
 // siteOf tells syncs apart by line and by what is synced: one function writes
 // both headers and metadata.
-func siteOf(c vfs.Call) string {
+func siteOf(c simfs.Call) string {
 	what := "directory"
-	if c.Op != vfs.OpSyncDir {
+	if c.Op != simfs.OpSyncDir {
 		what = strings.TrimRight(path.Base(c.Name), "0123456789-.lognew")
 	}
 	return fmt.Sprintf("%s:%s of %s", c.Site(), c.Op, what)
@@ -242,13 +243,13 @@ func siteOf(c vfs.Call) string {
 
 // findMutant runs crash tests without the sync at site until one fails.
 func findMutant(t *testing.T, site string) error {
-	for _, scenario := range []func(*testing.T, func(vfs.Call) bool) error{evidenceScenario, forgetScenario} {
-		if err := scenario(t, func(c vfs.Call) bool { return siteOf(c) == site }); err != nil {
+	for _, scenario := range []func(*testing.T, func(simfs.Call) bool) error{evidenceScenario, forgetScenario} {
+		if err := scenario(t, func(c simfs.Call) bool { return siteOf(c) == site }); err != nil {
 			return err
 		}
 	}
 	for _, l := range lives(t) {
-		l.skip = func(c vfs.Call) bool { return siteOf(c) == site }
+		l.skip = func(c simfs.Call) bool { return siteOf(c) == site }
 		for _, survive := range []float64{killed, 0, 0.5} {
 			if err := l.crashes(survive); err != nil {
 				return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -47,7 +48,7 @@ func startedLog(t *testing.T, disk vfs.FS, options Options) *Log {
 // each record is there with its content.
 func TestManyWritersCopySideBySide(t *testing.T) {
 	const writers, batches = 64, 12
-	seed, disk := seeds.Of(t, 1), vfs.NewMem()
+	seed, disk := seeds.Of(t, 1), simfs.NewMem()
 	payload := func(owner OwnerID, n, size int) []byte { return bytes.Repeat([]byte{byte(owner), byte(n)}, size/2) }
 	log := startedLog(t, disk, Options{QueueBytes: 256 << 10, SegmentBytesMax: 4 << 20})
 	var all sync.WaitGroup
@@ -75,7 +76,7 @@ func TestManyWritersCopySideBySide(t *testing.T) {
 	}
 	all.Wait()
 	next, records := map[OwnerID]int{}, 0
-	crashed := disk.Clone().Crash(rand.New(rand.NewPCG(seed, 0)), vfs.CrashOptions{})
+	crashed := disk.Clone().Crash(rand.New(rand.NewPCG(seed, 0)), simfs.CrashOptions{})
 	after, _, err := Open(crashed, "log", Options{}, Replay{Record: func(r Record) error {
 		if !bytes.Equal(r.Data, payload(r.Owner, next[r.Owner], len(r.Data))) {
 			t.Errorf("record %d of owner %d has other content", next[r.Owner], r.Owner)
@@ -93,7 +94,7 @@ func TestManyWritersCopySideBySide(t *testing.T) {
 
 // The size of the waiting batches is the writer's only bound for their memory.
 func TestBatchCountsTheHeadsOfRecordsThatHaveOvertaken(t *testing.T) {
-	w := startedLog(t, vfs.NewMem(), Options{}).NewWriter(newSignal())
+	w := startedLog(t, simfs.NewMem(), Options{}).NewWriter(newSignal())
 	var waiting, ahead Batch
 	waiting.AddParts(w.Owner(1), 1, make([]byte, 2000), nil)
 	ahead.AddFrom(&waiting, 0)
@@ -104,7 +105,7 @@ func TestBatchCountsTheHeadsOfRecordsThatHaveOvertaken(t *testing.T) {
 }
 
 func TestFilesOfOwnersAreWrittenSideBySide(t *testing.T) {
-	log, s := startedLog(t, vfs.NewMem(), smallOptions()), newSignal()
+	log, s := startedLog(t, simfs.NewMem(), smallOptions()), newSignal()
 	w := log.NewWriter(s)
 	const files = helpersMax + 1
 	var begun atomic.Int32
@@ -132,7 +133,7 @@ func TestFilesOfOwnersAreWrittenSideBySide(t *testing.T) {
 func TestWriteDirectsFails(t *testing.T) {
 	f := func(want error, failures ...error) {
 		t.Helper()
-		log := startedLog(t, vfs.NewMem(), smallOptions())
+		log := startedLog(t, simfs.NewMem(), smallOptions())
 		w, done := log.NewWriter(nil), make(chan struct{})
 		var b Batch
 		for i, err := range failures {
@@ -153,7 +154,7 @@ func TestWriteDirectsFails(t *testing.T) {
 func TestOpenFilesOfABatchAreBounded(t *testing.T) {
 	options := smallOptions()
 	options.DirectOwnersMax = 1
-	log, s := startedLog(t, vfs.NewMem(), options), newSignal()
+	log, s := startedLog(t, simfs.NewMem(), options), newSignal()
 	w := log.NewWriter(s)
 	first := &fakeFile{}
 	second := &fakeFile{write: func() error {

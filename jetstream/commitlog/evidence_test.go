@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -18,7 +19,7 @@ func TestEverySegmentRemoved(t *testing.T) {
 	removed, told := 0, 0
 	for i := range uint64(stride(t, 3, 1)) {
 		for _, interval := range []time.Duration{0, time.Second} {
-			disk, options := vfs.NewMem(), smallOptions()
+			disk, options := simfs.NewMem(), smallOptions()
 			options.SyncInterval = interval
 			w := newWorld(disk, options, seed+i)
 			must(t, w.open())
@@ -47,7 +48,7 @@ func TestEverySegmentRemoved(t *testing.T) {
 }
 
 // withoutEachSegment opens copies of the disk that lack one segment file each.
-func (w *world) withoutEachSegment(disk *vfs.Mem, tell func([]Damage)) (removed int, err error) {
+func (w *world) withoutEachSegment(disk *simfs.Mem, tell func([]Damage)) (removed int, err error) {
 	entries, err := disk.List(testDir)
 	if err != nil {
 		return 0, err
@@ -128,7 +129,7 @@ func TestExpect(t *testing.T) {
 	x.options.Expect++
 	lost := x.disk.Clone()
 	must(t, lost.Remove(testDir+"/"+metaName))
-	for what, disk := range map[string]*vfs.Mem{"another": x.disk.Clone(), "without metadata": lost} {
+	for what, disk := range map[string]*simfs.Mem{"another": x.disk.Clone(), "without metadata": lost} {
 		before := x.files(t)
 		_, _, err := openCorrupt(disk, x.options)
 		if !errors.Is(err, ErrForeign) {
@@ -147,7 +148,7 @@ func TestExpect(t *testing.T) {
 			}
 		}
 	}
-	_, _, err = openCorrupt(vfs.NewMem(), x.options)
+	_, _, err = openCorrupt(simfs.NewMem(), x.options)
 	wantErr(t, err, ErrForeign)
 }
 
@@ -155,7 +156,7 @@ func TestExpect(t *testing.T) {
 // These name the end of the segment before it as synced, which proves nothing about their own segment.
 func TestFirstBatchOfTheLogIsLost(t *testing.T) {
 	for _, synced := range []bool{false, true} {
-		disk, options := vfs.NewMem(), smallOptions()
+		disk, options := simfs.NewMem(), smallOptions()
 		options.SyncInterval = time.Second
 		w := newWorld(disk, options, seeds.Of(t, 24))
 		must(t, w.open())

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -30,18 +31,18 @@ func TestMisdirectedWrites(t *testing.T) {
 }
 
 func (l life) misdirect(n, shift int64) error {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	synced, later, reopened := false, false, false // after it: a sync, then a batch; an opening
-	fsys := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
+	fsys := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
 		if c.Number >= n && !later && !reopened && strings.HasPrefix(c.Site(), "log.go:") { // Step's transfers
-			later = synced && c.Number > n && c.Op != vfs.OpSyncData
+			later = synced && c.Number > n && c.Op != simfs.OpSyncData
 			synced = synced || c.Op.Syncs()
 		}
-		reopened = reopened || c.Number > n && c.Op == vfs.OpLock
-		if c.Number == n && (c.Op == vfs.OpWrite || c.Op == vfs.OpWriteSync) && c.Off+shift >= 0 {
-			return vfs.Fault{Shift: shift}
+		reopened = reopened || c.Number > n && c.Op == simfs.OpLock
+		if c.Number == n && (c.Op == simfs.OpWrite || c.Op == simfs.OpWriteSync) && c.Off+shift >= 0 {
+			return simfs.Fault{Shift: shift}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	w := newWorld(fsys, l.options, l.seed)
 	// The life itself may find the damage: at an opening, or reading.
@@ -82,11 +83,11 @@ func (l life) misdirect(n, shift int64) error {
 // one it has, then refuses batches, and goes on when there is room again.
 func TestFullDisk(t *testing.T) {
 	full := false
-	fsys := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if full && c.Op == vfs.OpAllocate {
-			return vfs.Fault{Err: syscall.ENOSPC}
+	fsys := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if full && c.Op == simfs.OpAllocate {
+			return simfs.Fault{Err: syscall.ENOSPC}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	log, _, err := Open(fsys, "log", smallOptions(), Replay{})
 	must(t, err)
@@ -160,12 +161,12 @@ func TestUnreadable(t *testing.T) {
 	victim := x.batches[2]
 	name := x.fileOf(t, victim.from)
 	bad := func(below vfs.FS) vfs.FS {
-		return vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
+		return simfs.NewFaulty(below, func(c simfs.Call) simfs.Fault {
 			off := victim.from.block().Offset() - vfs.BlockSize
-			if c.Op == vfs.OpRead && c.Name == name && c.Off <= off && c.Off+c.Len > off {
-				return vfs.Fault{Err: syscall.EIO}
+			if c.Op == simfs.OpRead && c.Name == name && c.Off <= off && c.Off+c.Len > off {
+				return simfs.Fault{Err: syscall.EIO}
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})
 	}
 	_, _, err := openCorrupt(bad(x.disk), x.options)
@@ -190,12 +191,12 @@ func TestQuarantine(t *testing.T) {
 		must(t, x.disk.FlipBit(x.fileOf(t, x.batches[0].from), x.batches[0].from.Offset()*8+300))
 		kept := false
 		syncs := 0
-		fsys := vfs.NewFaulty(x.disk, func(c vfs.Call) vfs.Fault {
-			if c.Op == vfs.OpSyncDir && kept {
+		fsys := simfs.NewFaulty(x.disk, func(c simfs.Call) simfs.Fault {
+			if c.Op == simfs.OpSyncDir && kept {
 				syncs++
-				return vfs.Fault{Skip: skip == [...]string{"", "first sync", "second sync"}[syncs]}
+				return simfs.Fault{Skip: skip == [...]string{"", "first sync", "second sync"}[syncs]}
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})
 		log, o, err := openCorrupt(fsys, x.options)
 		must(t, err)
@@ -218,7 +219,7 @@ func TestQuarantine(t *testing.T) {
 		if log.Stats().First.Segment() == o.damages[0].From.Segment() {
 			t.Fatal("the damaged segment is still in use")
 		}
-		after := x.disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		after := x.disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 		entries, err := after.List(testDir + "/" + quarantineDir)
 		found := err == nil && len(entries) == 1
 		if found != (skip == "") {

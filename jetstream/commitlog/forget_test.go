@@ -9,6 +9,7 @@ import (
 	"path"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -58,9 +59,10 @@ func (w *world) erasing(t *testing.T) (put func([]byte), work func()) {
 
 // forgetScenario has a log forget something. A power cut afterwards does not bring it
 // back.
-func forgetScenario(t *testing.T, skip func(vfs.Call) bool) error {
-	disk, secret := vfs.NewMem(), []byte("SECRET-4711-SECRET")
-	w := newWorld(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} }), smallOptions(), 1)
+func forgetScenario(t *testing.T, skip func(simfs.Call) bool) error {
+	disk, secret := simfs.NewMem(), []byte("SECRET-4711-SECRET")
+	skipping := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	w := newWorld(skipping, smallOptions(), 1)
 	if err := w.open(); err != nil {
 		return err
 	}
@@ -69,7 +71,7 @@ func forgetScenario(t *testing.T, skip func(vfs.Call) bool) error {
 	work()
 	w.log.Forget()
 	work()
-	if names := holders(t, disk.Crash(w.random, vfs.CrashOptions{}), secret); len(names) > 0 {
+	if names := holders(t, disk.Crash(w.random, simfs.CrashOptions{}), secret); len(names) > 0 {
 		return fmt.Errorf("it is in %v again", names)
 	}
 	return nil
@@ -81,7 +83,7 @@ func forgetScenario(t *testing.T, skip func(vfs.Call) bool) error {
 func TestForget(t *testing.T) {
 	secret := []byte("SECRET-4711-SECRET")
 	for filled := range 14 {
-		disk, options := vfs.NewMem(), smallOptions()
+		disk, options := simfs.NewMem(), smallOptions()
 		options.SettleAfter = -1
 		w := newWorld(disk, options, 1)
 		must(t, w.open())
@@ -103,7 +105,7 @@ func TestForget(t *testing.T) {
 				w.log.Prepare()
 			}
 			w.synced = w.log.Committed()
-			disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+			disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 			w.fs = disk
 		}
 		if filled%3 > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -127,7 +128,7 @@ func FuzzOpen(f *testing.F) {
 			return
 		}
 		reading := &readings{}
-		if log, _, err := openCorrupt(vfs.NewFaulty(disk, reading.hook), x.options); err == nil {
+		if log, _, err := openCorrupt(simfs.NewFaulty(disk, reading.hook), x.options); err == nil {
 			must(t, log.Close())
 		}
 		if reading.bytes > 100*size {
@@ -139,12 +140,12 @@ func FuzzOpen(f *testing.F) {
 // readings counts what is read.
 type readings struct{ calls, bytes int64 }
 
-func (r *readings) hook(c vfs.Call) vfs.Fault {
-	if c.Op == vfs.OpRead {
+func (r *readings) hook(c simfs.Call) simfs.Fault {
+	if c.Op == simfs.OpRead {
 		r.calls++
 		r.bytes += c.Len
 	}
-	return vfs.Fault{}
+	return simfs.Fault{}
 }
 
 // sumBlocks gives the headers in a file of a log sums that fit.
@@ -171,7 +172,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(b, uint16(8))
 	f.Fuzz(func(t *testing.T, b []byte, place uint16) {
 		const size = segmentHead + 8*vfs.BlockSize
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		file, err := disk.Open("s", vfs.Create)
 		must(t, err)
 		must(t, file.Truncate(size))
@@ -234,7 +235,7 @@ func TestSizeIsNotBelieved(t *testing.T) {
 		}))
 	}
 	reading := &readings{}
-	log, o, err := openCorrupt(vfs.NewFaulty(x.disk, reading.hook), x.options)
+	log, o, err := openCorrupt(simfs.NewFaulty(x.disk, reading.hook), x.options)
 	must(t, err)
 	if len(o.damages) == 0 || reading.bytes > 10*size {
 		t.Errorf("%d bytes read of %d, damages %v", reading.bytes, size, o.damages)

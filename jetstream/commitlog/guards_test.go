@@ -4,6 +4,7 @@ import (
 	"path"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -17,7 +18,7 @@ func unpressedWorld(t *testing.T, disk vfs.FS) *world {
 
 // Only checkpoints free the log's space on a disk that is nearly full.
 func TestTightDiskAsksForCheckpoints(t *testing.T) {
-	w := unpressedWorld(t, vfs.NewMem())
+	w := unpressedWorld(t, simfs.NewMem())
 	if len(w.asked) > 0 {
 		t.Fatalf("owners are asked without a reason: %v", w.asked)
 	}
@@ -30,7 +31,7 @@ func TestTightDiskAsksForCheckpoints(t *testing.T) {
 
 // The bytes that a scrub reports set its pace. An intact segment must not take the path for damage, which reads all of it in one step.
 func TestScrubReadsOnlyTheBatchesOfIntactSegments(t *testing.T) {
-	l := unpressedWorld(t, vfs.NewMem()).log
+	l := unpressedWorld(t, simfs.NewMem()).log
 	sc := l.NewScrub()
 	s, to := sc.segment()
 	if done, err := sc.piece(s, to); !done || err != nil || sc.Bytes != vfs.AlignUp(to.end.Offset()) {
@@ -39,7 +40,7 @@ func TestScrubReadsOnlyTheBatchesOfIntactSegments(t *testing.T) {
 }
 
 func TestSegmentNumberRefusesTheContentOfAnotherFile(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	live := unpressedWorld(t, disk).log.core.live
 	first, second := path.Join(testDir, live[0].name), path.Join(testDir, live[1].name)
 	if number, ok := SegmentNumber(disk, first); !ok || number != live[0].number {

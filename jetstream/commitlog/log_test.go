@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -112,7 +113,7 @@ func concurrentWriter(t *testing.T, log *Log, id OwnerID, batches int, random *r
 // TestNoAllocations: an append allocates nothing, and neither do the events and
 // the write it causes.
 func TestNoAllocations(t *testing.T) {
-	log, _, err := Open(nowhere{vfs.NewMem()}, "log", Options{}, Replay{})
+	log, _, err := Open(nowhere{simfs.NewMem()}, "log", Options{}, Replay{})
 	must(t, err)
 	w := log.NewWriter(silent{})
 	o := w.Owner(1)
@@ -179,7 +180,7 @@ func (a *asked) Room()                                { a.rooms++ }
 // TestPressure: a quiet owner that pins an old segment is asked to let it go, and
 // forwarding does that.
 func TestPressure(t *testing.T) {
-	log, _, err := Open(vfs.NewMem(), "log", smallOptions(), Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", smallOptions(), Replay{})
 	must(t, err)
 	a := &asked{before: map[OwnerID]Position{}}
 	w := log.NewWriter(a)
@@ -227,7 +228,7 @@ func TestLogFull(t *testing.T) {
 	options.LiveBytesMax = 200 << 10
 	var told []string
 	options.Logf = func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }
-	log, _, err := Open(vfs.NewMem(), "log", options, Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", options, Replay{})
 	must(t, err)
 	a := &asked{before: map[OwnerID]Position{}}
 	w := log.NewWriter(a)
@@ -268,7 +269,7 @@ func TestLogFull(t *testing.T) {
 // TestLargeBatches: records larger than a segment, the queue or the largest
 // segment are stored like others; beyond the limits they are refused.
 func TestLargeBatches(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := simfs.NewMem()
 	options := smallOptions()
 	options.LiveBytesMax = 16 << 20
 	log, _, err := Open(fsys, "log", options, Replay{})
@@ -314,14 +315,14 @@ func TestLargeBatches(t *testing.T) {
 // TestStopped: after a failed sync, the log does not try again and reports the error to every
 // caller. Earlier commits are still there.
 func TestStopped(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	fail, after := false, 0
-	fsys := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
+	fsys := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
 		if fail && c.Op.Changes() {
 			after++
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	log, _, err := Open(fsys, "log", smallOptions(), Replay{})
 	must(t, err)
@@ -355,7 +356,7 @@ func TestStopped(t *testing.T) {
 	wantErr(t, w.Append(&b), ErrClosed)
 	wantErr(t, log.Close(), ErrClosed)
 	got := ""
-	_, _, err = Open(mem.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), "log", smallOptions(),
+	_, _, err = Open(mem.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{}), "log", smallOptions(),
 		Replay{Record: func(r Record) error { got += string(r.Data); return nil }})
 	must(t, err)
 	if got != "good" {
@@ -365,7 +366,7 @@ func TestStopped(t *testing.T) {
 
 // TestLocked: a log is open once.
 func TestLocked(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := simfs.NewMem()
 	log, _, err := Open(fsys, "log", smallOptions(), Replay{})
 	must(t, err)
 	_, _, err = Open(fsys, "log", smallOptions(), Replay{})
@@ -379,7 +380,7 @@ func TestLocked(t *testing.T) {
 // TestUnclaimed: owners found at Open pin what they have until they are claimed,
 // and dropped ones do not come back.
 func TestUnclaimed(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := simfs.NewMem()
 	log, _, err := Open(fsys, "log", smallOptions(), Replay{})
 	must(t, err)
 	w := log.NewWriter(nil)
@@ -413,7 +414,7 @@ func TestUnclaimed(t *testing.T) {
 // TestReplayPart: what an owner needs is replayed while the log is in use and older
 // segments, which it does not need, are used again.
 func TestReplayPart(t *testing.T) {
-	log, _, err := Open(vfs.NewMem(), "log", smallOptions(), Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", smallOptions(), Replay{})
 	must(t, err)
 	w := log.NewWriter(nil)
 	older, owner := w.Owner(1), w.Owner(2)
@@ -461,7 +462,7 @@ func TestNothingWaitsForTheTimer(t *testing.T) {
 		options.SegmentBytesMax, options.LiveBytesMax = options.SegmentBytesMin, 256<<10
 		options.SettleAfter = -1
 		options.SyncInterval = []time.Duration{0, time.Hour}[i%2]
-		log, _, err := Open(vfs.NewMem(), "log", options, Replay{})
+		log, _, err := Open(simfs.NewMem(), "log", options, Replay{})
 		must(t, err)
 		log.Start()
 		var all sync.WaitGroup
@@ -494,7 +495,7 @@ func TestNothingWaitsForTheTimer(t *testing.T) {
 // Only what continues the newest record becomes part of it, also after the log has
 // refused the batch.
 func TestExtend(t *testing.T) {
-	l, _, err := Open(vfs.NewMem(), "log", smallOptions(), Replay{})
+	l, _, err := Open(simfs.NewMem(), "log", smallOptions(), Replay{})
 	must(t, err)
 	defer l.Close()
 	w := l.NewWriter(nil)
@@ -545,7 +546,7 @@ func (f *forgetful) Checkpoint(o *Owner, _ Position) { o.Need(f.end) }
 // A log that is always in use makes no new files once it has as many as it needs.
 func TestFilesAreUsedAgain(t *testing.T) {
 	const segment = 64 << 10
-	l, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: segment, SegmentBytesMax: segment, PressureBytes: 4 * segment}, Replay{})
+	l, _, err := Open(simfs.NewMem(), "log", Options{SegmentBytesMin: segment, SegmentBytesMax: segment, PressureBytes: 4 * segment}, Replay{})
 	must(t, err)
 	defer l.Close()
 	f := &forgetful{}

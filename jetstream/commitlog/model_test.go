@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -17,7 +18,7 @@ func TestModel(t *testing.T) {
 			t.Run(fmt.Sprintf("seed=%d/interval=%v", seed+i, interval), func(t *testing.T) {
 				options := smallOptions()
 				options.SyncInterval = interval
-				var fsys vfs.FS = vfs.NewMem()
+				var fsys vfs.FS = simfs.NewMem()
 				if i%5 == 0 {
 					disk, err := vfs.OpenDisk(t.TempDir(), vfs.DiskOptions{})
 					must(t, err)

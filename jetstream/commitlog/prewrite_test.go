@@ -5,13 +5,14 @@ import (
 	"syscall"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
 // While large batches are written, segments are not filled with zeros beforehand. Under a light load,
 // the log moves to one that is.
 func TestPrewriteAfterFlood(t *testing.T) {
-	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: 1 << 20, SegmentBytesMax: 1 << 20}, Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", Options{SegmentBytesMin: 1 << 20, SegmentBytesMax: 1 << 20}, Replay{})
 	must(t, err)
 	w := log.NewWriter(nil)
 	o := w.Owner(1)
@@ -45,7 +46,7 @@ func TestPrewriteAfterFlood(t *testing.T) {
 // A batch that needs a large segment gets it, although the log is told to shrink again and again.
 func TestLargeBatchEndsARest(t *testing.T) {
 	const small = 128 << 10
-	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
 	must(t, err)
 	w := log.NewWriter(nil)
 	o := w.Owner(1)
@@ -74,7 +75,7 @@ func TestLargeBatchEndsARest(t *testing.T) {
 
 func TestBatchThatGrowsWhileItWaitsGetsASegment(t *testing.T) {
 	const small = 128 << 10
-	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
 	must(t, err)
 	w := log.NewWriter(nil)
 	o := w.Owner(1)
@@ -95,7 +96,7 @@ func TestBatchThatGrowsWhileItWaitsGetsASegment(t *testing.T) {
 
 func TestSegmentForAWaitingBatchIsProgress(t *testing.T) {
 	const small = 128 << 10
-	log, _, err := Open(vfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
+	log, _, err := Open(simfs.NewMem(), "log", Options{SegmentBytesMin: small, SegmentBytesMax: small}, Replay{})
 	must(t, err)
 	w := log.NewWriter(nil)
 	var b Batch
@@ -132,12 +133,12 @@ type steady struct {
 
 func newSteady(t *testing.T, owners int, options Options) *steady {
 	s := &steady{t: t, due: map[int][]*Owner{}, inZeros: func() error { return nil }}
-	disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if !s.preparing || c.Op != vfs.OpWrite || c.Off < segmentHead {
-			return vfs.Fault{}
+	disk := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if !s.preparing || c.Op != simfs.OpWrite || c.Off < segmentHead {
+			return simfs.Fault{}
 		}
 		s.zeros += c.Len
-		return vfs.Fault{Err: s.inZeros()}
+		return simfs.Fault{Err: s.inZeros()}
 	})
 	var err error
 	s.log, _, err = Open(disk, testDir, options, Replay{})

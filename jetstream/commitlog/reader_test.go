@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // readInterleaved writes 16 MiB of records, and returns the cost of reading them. Reader n takes every stride-th record from the nth on,
 // like a replica that reloads among that many others.
 func readInterleaved(t *testing.T, size, stride, readers int) (calls, bytes int64) {
 	var cost readings
-	log, _, err := Open(vfs.NewFaulty(vfs.NewMem(), cost.hook), "log", Options{}, Replay{})
+	log, _, err := Open(simfs.NewFaulty(simfs.NewMem(), cost.hook), "log", Options{}, Replay{})
 	must(t, err)
 	log.Start()
 	defer log.Close()

@@ -5,6 +5,7 @@ import (
 	"path"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -24,7 +25,7 @@ func (w *world) checkFileSizes() error {
 
 // A power failure while a file is recycled can keep its new header and lose its new size.
 func TestRecycledFileGetsTheSizeThatACrashHasLost(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	w := newWorld(mem, smallOptions(), 1)
 	actUntil := func(done func(*core) bool) {
 		t.Helper()

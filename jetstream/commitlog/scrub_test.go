@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -42,7 +43,7 @@ func scrubWorld(t *testing.T, fsys vfs.FS, options Options) *world {
 func TestScrub(t *testing.T) {
 	options := smallOptions()
 	options.PressureBytes, options.LiveBytesMax = 1<<20, 4<<20
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := scrubWorld(t, disk, options)
 	if found, n := scrubAll(w.log); len(found) > 0 || n < 3*options.SegmentBytesMin/2 {
 		t.Fatalf("a sound log: %v in %d bytes", found, n)
@@ -113,12 +114,12 @@ func TestScrubUnreadable(t *testing.T) {
 	options := smallOptions()
 	options.PressureBytes, options.LiveBytesMax = 1<<20, 4<<20
 	name, fails := "", 0
-	w := scrubWorld(t, vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpRead && name != "" && strings.HasPrefix(c.Name, name) && c.Off <= 3*vfs.BlockSize && c.Off+c.Len > 3*vfs.BlockSize && fails > 0 {
+	w := scrubWorld(t, simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpRead && name != "" && strings.HasPrefix(c.Name, name) && c.Off <= 3*vfs.BlockSize && c.Off+c.Len > 3*vfs.BlockSize && fails > 0 {
 			fails--
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), options)
 	name, fails = path.Join(testDir, w.log.core.live[0].name), 1
 	if found, _ := scrubAll(w.log); len(found) > 0 || fails > 0 {
@@ -136,11 +137,11 @@ func TestScrubLargeReadsFail(t *testing.T) {
 	options := smallOptions()
 	options.PressureBytes, options.LiveBytesMax = 1<<20, 4<<20
 	fails := false
-	w := scrubWorld(t, vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if fails && c.Op == vfs.OpRead && c.Len > vfs.BlockSize {
-			return vfs.Fault{Err: syscall.EIO}
+	w := scrubWorld(t, simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if fails && c.Op == simfs.OpRead && c.Len > vfs.BlockSize {
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), options)
 	fails = true
 	sc := w.log.NewScrub()
@@ -157,9 +158,9 @@ func TestScrubLargeReadsFail(t *testing.T) {
 // A segment of which the last batch is being written is not looked at yet.
 func TestScrubBesideWrite(t *testing.T) {
 	w, writing, looked := (*world)(nil), false, 0
-	w = scrubWorld(t, vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if !writing || c.Op != vfs.OpWriteSync {
-			return vfs.Fault{}
+	w = scrubWorld(t, simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if !writing || c.Op != simfs.OpWriteSync {
+			return simfs.Fault{}
 		}
 		writing = false
 		full := len(w.log.core.live)
@@ -172,7 +173,7 @@ func TestScrubBesideWrite(t *testing.T) {
 				t.Errorf("found %v", found)
 			}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), smallOptions())
 	for range 100 {
 		must(t, w.append(1))
@@ -189,7 +190,7 @@ func TestScrubBesideWrite(t *testing.T) {
 
 // A scrub wakes the writer to request checkpoints, also if the log is otherwise idle.
 func TestScrubWakes(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := scrubWorld(t, disk, smallOptions())
 	must(t, disk.FlipBit(path.Join(testDir, w.log.core.live[0].name), 8*segmentHead))
 	for w.log.commit.Rung() {
@@ -202,7 +203,7 @@ func TestScrubWakes(t *testing.T) {
 
 // A damaged file that nobody needs any more is kept, also if the log is closed at once.
 func TestEvidenceAtClose(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := scrubWorld(t, disk, smallOptions())
 	must(t, disk.FlipBit(path.Join(testDir, w.log.core.live[1].name), 8*segmentHead))
 	if found, _ := scrubAll(w.log); len(found) != 1 {
@@ -222,7 +223,7 @@ func TestEvidenceAtClose(t *testing.T) {
 func TestReplayTellsDamageAtTheEnd(t *testing.T) {
 	options := smallOptions()
 	options.PressureBytes, options.LiveBytesMax = 1<<20, 4<<20
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := scrubWorld(t, disk, options)
 	s, next := w.log.core.live[1], w.log.core.live[2]
 	last := w.model[0]
@@ -246,7 +247,7 @@ func TestReplayTellsDamageAtTheEnd(t *testing.T) {
 // What Replay gives in parts is what it gives at once, also around a segment of which
 // the beginning is damaged: each record, and of the damage no more than there is.
 func TestReplayPartsWithDamage(t *testing.T) {
-	disk, options := vfs.NewMem(), smallOptions()
+	disk, options := simfs.NewMem(), smallOptions()
 	w := scrubWorld(t, disk, options)
 	must(t, disk.FlipBit(path.Join(testDir, w.log.core.live[1].name), 8*segmentHead))
 	must(t, w.finish(true))
@@ -278,7 +279,7 @@ func TestReplayPartsWithDamage(t *testing.T) {
 // Segments may be released, and their files used again, while they are read.
 func TestScrubBesideRelease(t *testing.T) {
 	options := smallOptions()
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := scrubWorld(t, disk, options)
 	r := rand.New(rand.NewPCG(4, 4))
 	w.log.Start()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -13,14 +14,14 @@ import (
 func TestSectorsKeepTheFormat(t *testing.T) {
 	f := func(sector int64, want ...int64) []byte {
 		t.Helper()
-		mem := vfs.NewMem()
+		mem := simfs.NewMem()
 		mem.SetSector(sector)
 		var got []int64
-		log, _, err := Open(vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
-			if c.Op == vfs.OpWriteSync && c.Off >= segmentHead {
+		log, _, err := Open(simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
+			if c.Op == simfs.OpWriteSync && c.Off >= segmentHead {
 				got = append(got, c.Len)
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}), testDir, smallOptions(), Replay{})
 		must(t, err)
 		w := log.NewWriter(nil)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -26,7 +27,7 @@ var stagingPath = path.Join(testDir, stagingName)
 // TestStagedSurvivesKill ends the process inside every call of the file system. Everything that
 // was committed must be there, also if the next opening is followed by a power cut.
 func TestStagedSurvivesKill(t *testing.T) {
-	seed, mem := seeds.Of(t, 3), vfs.NewMem()
+	seed, mem := seeds.Of(t, 3), simfs.NewMem()
 	var w *world
 	unwritten := 0
 	kill := func(n int64) error {
@@ -42,8 +43,8 @@ func TestStagedSurvivesKill(t *testing.T) {
 		}
 		return nil
 	}
-	w = newWorld(vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
-		return vfs.Fault{Crash: true, After: func() error { return kill(c.Number) }}
+	w = newWorld(simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
+		return simfs.Fault{Crash: true, After: func() error { return kill(c.Number) }}
 	}), stagingOptions(), seed)
 	must(t, w.script(1, 400))
 	if unwritten < 20 {
@@ -60,7 +61,7 @@ func TestStagingWithPowerCutsAndFaults(t *testing.T) {
 	total, err := l.calls()
 	must(t, err)
 	for n := int64(1); n <= total; n++ {
-		fault := []vfs.Fault{{Err: syscall.EIO}, {Err: syscall.ENOSPC, Short: 100}}[n/2%2]
+		fault := []simfs.Fault{{Err: syscall.EIO}, {Err: syscall.ENOSPC, Short: 100}}[n/2%2]
 		if err := l.fault(n, fault); err != nil {
 			t.Fatalf("fault %+v at call %d: %v", fault, n, err)
 		}
@@ -93,7 +94,7 @@ func (w *world) put(t *testing.T, data []byte, directs ...Direct) bool {
 // TestStagedRecordsShareWrites: a writer that waits for each record causes neither a write nor
 // a block for each.
 func TestStagedRecordsShareWrites(t *testing.T) {
-	w := stagedWorld(t, vfs.NewMem(), stagingOptions())
+	w := stagedWorld(t, simfs.NewMem(), stagingOptions())
 	const records, size = 1000, 96
 	for i := range records {
 		if !w.put(t, make([]byte, size)) {
@@ -129,7 +130,7 @@ func (during) Sync() error    { return nil }
 // TestStagedWaitsForEarlierRecords: a record is not committed before a Direct that precedes it
 // is on disk (I1, I7).
 func TestStagedWaitsForEarlierRecords(t *testing.T) {
-	w := stagedWorld(t, vfs.NewMem(), stagingOptions())
+	w := stagedWorld(t, simfs.NewMem(), stagingOptions())
 	direct := during(func() {
 		if w.put(t, []byte("during the write")) {
 			t.Error("committed before the batch in flight")
@@ -148,12 +149,12 @@ func TestStagedWaitsForEarlierRecords(t *testing.T) {
 // failed at any point, with or without staging in the next opening.
 func TestStagedSurvivesFailedWrite(t *testing.T) {
 	for _, short := range []int64{0, vfs.BlockSize} {
-		mem, broken := vfs.NewMem(), false
-		w := stagedWorld(t, vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
-			if broken && c.Op == vfs.OpWrite {
-				return vfs.Fault{Err: syscall.EIO, Short: short}
+		mem, broken := simfs.NewMem(), false
+		w := stagedWorld(t, simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
+			if broken && c.Op == simfs.OpWrite {
+				return simfs.Fault{Err: syscall.EIO, Short: short}
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}), stagingOptions())
 		for i := range 60 {
 			w.put(t, fmt.Appendf(nil, "%100d", i))
@@ -174,7 +175,7 @@ func TestStagedSurvivesFailedWrite(t *testing.T) {
 // TestStagingFileOfAnotherTime: a power cut may leave any earlier content of the staging file, or
 // a damaged one. Neither changes what was synced.
 func TestStagingFileOfAnotherTime(t *testing.T) {
-	mem, random := vfs.NewMem(), rand.New(rand.NewPCG(seeds.Of(t, 5), 0))
+	mem, random := simfs.NewMem(), rand.New(rand.NewPCG(seeds.Of(t, 5), 0))
 	w := stagedWorld(t, mem, stagingOptions())
 	var contents [][]byte
 	for i := range 40 {
@@ -199,14 +200,14 @@ func TestStagingFileOfAnotherTime(t *testing.T) {
 
 // TestStagingUnreadable: Open does not go on without the staged records, unless it is told to.
 func TestStagingUnreadable(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	w := stagedWorld(t, mem, stagingOptions())
 	w.put(t, []byte("staged"))
-	w.fs = vfs.NewFaulty(mem.Clone(), func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpRead && c.Name == stagingPath {
-			return vfs.Fault{Err: syscall.EIO}
+	w.fs = simfs.NewFaulty(mem.Clone(), func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpRead && c.Name == stagingPath {
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	if err := w.open(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("Open: %v", err)
@@ -223,7 +224,7 @@ func FuzzStaging(f *testing.F) {
 		f.Add([]byte{1}, off, off)
 	}
 	f.Fuzz(func(t *testing.T, patch []byte, off, cut uint16) {
-		mem := vfs.NewMem()
+		mem := simfs.NewMem()
 		w := stagedWorld(t, mem, stagingOptions())
 		for i := range 12 {
 			w.put(t, fmt.Appendf(nil, "%50d", i))
@@ -246,7 +247,7 @@ func FuzzStaging(f *testing.F) {
 
 // TestForgetCoversStaging: the disk has no copy of a record in the staging file after a Forget (I8).
 func TestForgetCoversStaging(t *testing.T) {
-	mem, secret := vfs.NewMem(), []byte("a secret that must go")
+	mem, secret := simfs.NewMem(), []byte("a secret that must go")
 	w := stagedWorld(t, mem, stagingOptions())
 	w.put(t, secret)
 	must(t, w.log.files.staging.file.Sync()) // as the system does after some time
@@ -260,7 +261,7 @@ func TestForgetCoversStaging(t *testing.T) {
 			o.handle.Need(w.log.Synced())
 		}
 	}
-	content, err := vfs.ReadFile(mem.Crash(w.random, vfs.CrashOptions{}), stagingPath, stagingMax)
+	content, err := vfs.ReadFile(mem.Crash(w.random, simfs.CrashOptions{}), stagingPath, stagingMax)
 	must(t, err)
 	if w.log.Forgetting() || bytes.Contains(content, secret) {
 		t.Errorf("still forgetting: %v; the record is in the file: %v", w.log.Forgetting(), bytes.Contains(content, secret))

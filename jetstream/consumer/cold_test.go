@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
@@ -78,7 +78,7 @@ func TestReadingNewestAhead(t *testing.T) {
 
 func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	if err := disk.MkdirAll("s"); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -365,7 +365,7 @@ func (m *keyModel) compare() {
 
 func TestKeysAndDeadLettersAgainstAModel(t *testing.T) {
 	seeds.Each(t, 40, func(t *testing.T, seed uint64) {
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		if err := disk.MkdirAll("s"); err != nil {
 			t.Fatal(err)
 		}

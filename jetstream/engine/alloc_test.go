@@ -3,6 +3,7 @@ package engine
 import (
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -99,7 +100,7 @@ func TestAllocations(t *testing.T) {
 
 // Messages of one stream that follow each other are few records of the log.
 func TestMessagesShareRecords(t *testing.T) {
-	e, _, err := Open(vfs.NewMem(), Options{Workers: 1})
+	e, _, err := Open(simfs.NewMem(), Options{Workers: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

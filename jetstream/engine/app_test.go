@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
 // plain is a simulation of one shard with one stream, nothing encrypted.
-func plain(t *testing.T, disk *vfs.Mem) (*sim, *StreamAsset) {
+func plain(t *testing.T, disk *simfs.Mem) (*sim, *StreamAsset) {
 	t.Helper()
 	w := newSim(1)
 	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
@@ -25,7 +25,7 @@ func plain(t *testing.T, disk *vfs.Mem) (*sim, *StreamAsset) {
 // A checkpoint holds what the application changed and did not log: the checkpoint logs
 // it first.
 func TestUncommittedConsumer(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, st := plain(t, disk)
 	c, err := w.e.shards[0].CreateConsumer(st, nil)
 	must(t, err)
@@ -38,7 +38,7 @@ func TestUncommittedConsumer(t *testing.T) {
 	}
 	c.State.Settle(7)
 	must(t, w.e.Close())
-	_, err = w.open(disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}))
+	_, err = w.open(disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{}))
 	must(t, err)
 	for _, c := range w.e.shards[0].consumers {
 		if c.State.Delivered().Stream != 7 || c.State.NumPending() != 0 {
@@ -51,7 +51,7 @@ func TestUncommittedConsumer(t *testing.T) {
 
 // A memory consumer leaves nothing behind, and nothing on disk.
 func TestMemoryConsumer(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, st := plain(t, disk)
 	s := w.e.shards[0]
 	mark := s.Mark()
@@ -90,7 +90,7 @@ func (m markers) Expired(st *StreamAsset, now int64) {
 // The application is told of expired messages in time to store others beside the
 // removal: a crash leaves both or neither.
 func TestExpiredTold(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, st := plain(t, disk)
 	s := w.e.shards[0]
 	s.app = markers{w.apps[0], t}
@@ -116,7 +116,7 @@ func TestExpiredTold(t *testing.T) {
 
 // A shard sleeps no longer than until the earliest time that it was given.
 func TestWake(t *testing.T) {
-	w, _ := plain(t, vfs.NewMem())
+	w, _ := plain(t, simfs.NewMem())
 	s := w.e.shards[0]
 	s.Step(w.now)
 	quiet := s.sleep(w.now)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -32,18 +33,18 @@ func (w *sim) run(fsys vfs.FS) error {
 
 // crashEverywhere plays a seed and cuts the power, for a copy of the disk, in each call of
 // the file system that changes something. It returns the first thing that went wrong.
-func crashEverywhere(seed uint64, survive float64, skip func(vfs.Call) bool) error {
-	w, disk, crashes, failed := newSim(seed), vfs.NewMem(), 0, error(nil)
+func crashEverywhere(seed uint64, survive float64, skip func(simfs.Call) bool) error {
+	w, disk, crashes, failed := newSim(seed), simfs.NewMem(), 0, error(nil)
 	next := int64(1)
-	err := w.run(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		fault := vfs.Fault{Skip: skip != nil && c.Op.Syncs() && skip(c)}
+	err := w.run(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		fault := simfs.Fault{Skip: skip != nil && c.Op.Syncs() && skip(c)}
 		if failed == nil && c.Number >= next && c.Op.Changes() {
 			next = c.Number + stride
 			crashes++
 			fault.Crash = true
 			fault.After = func() error {
 				r := rand.New(rand.NewPCG(seed, uint64(c.Number)))
-				if err := w.fork(r).verify(disk.Clone().Crash(r, vfs.CrashOptions{Survive: survive}), r); err != nil {
+				if err := w.fork(r).verify(disk.Clone().Crash(r, simfs.CrashOptions{Survive: survive}), r); err != nil {
 					failed = fmt.Errorf("seed %d, crash at call %d, %v survives: %w", seed, c.Number, survive, err)
 				}
 				return nil
@@ -80,15 +81,15 @@ func TestFaultAtEveryCall(t *testing.T) {
 		doubts := 0
 		for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
 			for n := int64(1); ; n += step {
-				w, disk, hit := newSim(seed), vfs.NewMem(), false
+				w, disk, hit := newSim(seed), simfs.NewMem(), false
 				r := rand.New(rand.NewPCG(seed, uint64(n)))
-				w.run(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+				w.run(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 					// A full disk refuses only what changes something.
 					if !hit && c.Number >= n && (fault != syscall.ENOSPC || c.Op.Changes()) {
 						hit, n = true, c.Number
-						return vfs.Fault{Err: fault, Short: c.Len / 2}
+						return simfs.Fault{Err: fault, Short: c.Len / 2}
 					}
-					return vfs.Fault{}
+					return simfs.Fault{}
 				}))
 				if !hit {
 					break
@@ -96,7 +97,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 				if w.doubt != nil {
 					doubts++
 				}
-				if err := w.verify(disk.Crash(r, vfs.CrashOptions{Survive: 0.5}), r); err != nil {
+				if err := w.verify(disk.Crash(r, simfs.CrashOptions{Survive: 0.5}), r); err != nil {
 					t.Fatalf("seed %d, %v at call %d: %v", seed, fault, n, err)
 				}
 			}
@@ -110,7 +111,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 func TestManyRestarts(t *testing.T) {
 	seeds.Each(t, max(2, seeds.Count[uint64](3, 10)/stride), func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 13))
-		w, disk := newSim(seed), vfs.NewMem()
+		w, disk := newSim(seed), simfs.NewMem()
 		for round := range 15 {
 			if _, err := w.open(disk); err != nil {
 				t.Fatalf("round %d: %v", round, err)
@@ -127,7 +128,7 @@ func TestManyRestarts(t *testing.T) {
 					t.Fatalf("round %d: %v", round, err)
 				}
 			}
-			disk = disk.Crash(r, vfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
+			disk = disk.Crash(r, simfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
 			want := w.want()
 			report, err := w.open(disk)
 			if err != nil {
@@ -139,7 +140,7 @@ func TestManyRestarts(t *testing.T) {
 			if err := w.same(want); err != nil {
 				t.Fatalf("round %d: %v", round, err)
 			}
-			disk = disk.Crash(r, vfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
+			disk = disk.Crash(r, simfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
 		}
 	})
 }
@@ -153,7 +154,7 @@ func TestFullLog(t *testing.T) {
 		w.options.Log.QueueBytes = 8 << 10
 		w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 32<<10, 32<<10
 		w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 40<<10, 96<<10
-		if _, err := w.open(vfs.NewMem()); err != nil {
+		if _, err := w.open(simfs.NewMem()); err != nil {
 			t.Fatal(err)
 		}
 		for range 600 {
@@ -180,10 +181,10 @@ func TestFullLog(t *testing.T) {
 
 // catalogScenario repairs a catalog of which one file is lost, writes it again and
 // crashes anywhere: it must be readable.
-func catalogScenario(skip func(vfs.Call) bool) error {
+func catalogScenario(skip func(simfs.Call) bool) error {
 	for seed := uint64(1); seed <= 8; seed++ {
 		for n := int64(1); ; n++ {
-			disk, r := vfs.NewMem(), rand.New(rand.NewPCG(seed, uint64(n)))
+			disk, r := simfs.NewMem(), rand.New(rand.NewPCG(seed, uint64(n)))
 			c := newCatalog()
 			for id := firstID; id < firstID+40; id++ {
 				c.put(&entry{id: id, meta: make([]byte, 100)})
@@ -195,16 +196,16 @@ func catalogScenario(skip func(vfs.Call) bool) error {
 			if err := vfs.WriteFile(disk, catalogNames[0], content); err != nil {
 				return err
 			}
-			var crashed *vfs.Mem
-			fsys := vfs.NewFaulty(disk, func(call vfs.Call) vfs.Fault {
+			var crashed *simfs.Mem
+			fsys := simfs.NewFaulty(disk, func(call simfs.Call) simfs.Fault {
 				if crashed == nil && call.Number >= n && call.Op.Changes() {
 					n = call.Number
-					return vfs.Fault{Crash: true, After: func() error {
-						crashed = disk.Crash(r, vfs.CrashOptions{Survive: 0.5})
+					return simfs.Fault{Crash: true, After: func() error {
+						crashed = disk.Crash(r, simfs.CrashOptions{Survive: 0.5})
 						return vfs.ErrCrashed
 					}}
 				}
-				return vfs.Fault{Skip: call.Op.Syncs() && skip(call)}
+				return simfs.Fault{Skip: call.Op.Syncs() && skip(call)}
 			})
 			logf := func(string, ...any) {}
 			if c, _, err = readCatalog(fsys, &keyring{}, logf); err == nil {
@@ -227,10 +228,10 @@ func catalogScenario(skip func(vfs.Call) bool) error {
 
 // consumerScenario deletes a consumer whose files are there and crashes after that:
 // they must not come back.
-func consumerScenario(skip func(vfs.Call) bool) error {
-	disk, w := vfs.NewMem(), newSim(1)
+func consumerScenario(skip func(simfs.Call) bool) error {
+	disk, w := simfs.NewMem(), newSim(1)
 	w.options.Shards = 1
-	fsys := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	fsys := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	if _, err := w.open(fsys); err != nil {
 		return err
 	}
@@ -259,7 +260,7 @@ func consumerScenario(skip func(vfs.Call) bool) error {
 	if err := w.settle(); err != nil {
 		return err
 	}
-	report, err := w.open(disk.Crash(w.r, vfs.CrashOptions{}))
+	report, err := w.open(disk.Crash(w.r, simfs.CrashOptions{}))
 	if err == nil && len(report.Quarantined) > 0 {
 		err = fmt.Errorf("quarantined %v", report.Quarantined)
 	}
@@ -269,8 +270,8 @@ func consumerScenario(skip func(vfs.Call) bool) error {
 // orphanScenario opens a directory with a stream and a consumer that the catalog does not
 // know, and crashes anywhere, in the end after another stream was made: what was moved is
 // where it was told to be, or still where it had been.
-func orphanScenario(skip func(vfs.Call) bool) error {
-	base, w := vfs.NewMem(), newSim(1)
+func orphanScenario(skip func(simfs.Call) bool) error {
+	base, w := simfs.NewMem(), newSim(1)
 	w.options.Shards = 1
 	if _, err := w.open(base); err != nil {
 		return err
@@ -281,7 +282,7 @@ func orphanScenario(skip func(vfs.Call) bool) error {
 	}
 	known := w.e.shards[0].list[0].id
 	orphans := []string{path.Join(streamDir(known+50), "messages"), path.Join(streamDir(known), consumersDir, consumerName(known+51)+".a")}
-	base = base.Crash(w.r, vfs.CrashOptions{})
+	base = base.Crash(w.r, simfs.CrashOptions{})
 	for _, name := range orphans {
 		err := errors.Join(base.MkdirAll(path.Dir(name)), vfs.WriteFile(base, name, []byte(name)), base.SyncDir(streamsDir))
 		if err != nil {
@@ -289,23 +290,23 @@ func orphanScenario(skip func(vfs.Call) bool) error {
 		}
 	}
 	for n, last := int64(1), false; !last; n++ {
-		disk, crashed := base.Clone(), (*vfs.Mem)(nil)
+		disk, crashed := base.Clone(), (*simfs.Mem)(nil)
 		r := rand.New(rand.NewPCG(2, uint64(n)))
-		report, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		report, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			if c.Number >= n && crashed == nil && c.Op.Changes() {
 				n = c.Number
-				return vfs.Fault{Crash: true, After: func() error {
-					crashed = disk.Crash(r, vfs.CrashOptions{Survive: float64(n%3) / 2})
+				return simfs.Fault{Crash: true, After: func() error {
+					crashed = disk.Crash(r, simfs.CrashOptions{Survive: float64(n%3) / 2})
 					return vfs.ErrCrashed
 				}}
 			}
-			return vfs.Fault{Skip: c.Op.Syncs() && skip(c)}
+			return simfs.Fault{Skip: c.Op.Syncs() && skip(c)}
 		}))
 		if last = crashed == nil; last {
 			if err != nil {
 				return err
 			}
-			crashed = disk.Crash(r, vfs.CrashOptions{})
+			crashed = disk.Crash(r, simfs.CrashOptions{})
 			for _, name := range report.Quarantined {
 				if _, err := crashed.Stat(name); err != nil {
 					return fmt.Errorf("it was told to be moved: %w", err)
@@ -329,7 +330,7 @@ func TestMutants(t *testing.T) {
 	if raced {
 		t.Skip("runs crash tests without goroutines, once per sync")
 	}
-	play := func(skip func(vfs.Call) bool) error {
+	play := func(skip func(simfs.Call) bool) error {
 		for seed := uint64(1); seed <= 3; seed++ {
 			if err := crashEverywhere(seed, 0, skip); err != nil {
 				return err
@@ -338,13 +339,13 @@ func TestMutants(t *testing.T) {
 		return nil
 	}
 	sites := map[string]bool{}
-	note := func(c vfs.Call) bool {
+	note := func(c simfs.Call) bool {
 		if site := c.Site(); own(site) {
 			sites[site+" "+c.Op.String()] = true
 		}
 		return false
 	}
-	scenarios := []func(func(vfs.Call) bool) error{spareScenario, catalogScenario, consumerScenario, killedFolderScenario, orphanScenario, func(skip func(vfs.Call) bool) error {
+	scenarios := []func(func(simfs.Call) bool) error{spareScenario, catalogScenario, consumerScenario, killedFolderScenario, orphanScenario, func(skip func(simfs.Call) bool) error {
 		return tailScenario(t, skip)
 	}, play}
 	for _, scenario := range scenarios[:len(scenarios)-1] {
@@ -353,8 +354,8 @@ func TestMutants(t *testing.T) {
 		}
 	}
 	for seed := uint64(1); seed <= 3; seed++ {
-		err := newSim(seed).run(vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-			return vfs.Fault{Skip: c.Op.Syncs() && note(c)}
+		err := newSim(seed).run(simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+			return simfs.Fault{Skip: c.Op.Syncs() && note(c)}
 		}))
 		if err != nil {
 			t.Fatal(err)
@@ -365,7 +366,7 @@ func TestMutants(t *testing.T) {
 		found := error(nil)
 		for _, scenario := range scenarios {
 			if found == nil {
-				found = scenario(func(c vfs.Call) bool { return c.Site()+" "+c.Op.String() == site })
+				found = scenario(func(c simfs.Call) bool { return c.Site()+" "+c.Op.String() == site })
 			}
 		}
 		if found == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -19,7 +20,7 @@ import (
 // lost and not merely missing, the rest is readable, and all of that is remembered
 // when the log has forgotten its damage.
 func TestDamagedLog(t *testing.T) {
-	disk, w := vfs.NewMem(), newSim(1)
+	disk, w := simfs.NewMem(), newSim(1)
 	w.options.Shards, w.options.Keys, w.stream.Keys = 1, nil, nil
 	w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20
 	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
@@ -43,7 +44,7 @@ func TestDamagedLog(t *testing.T) {
 		places = append(places, s.writer.end.Offset())
 	}
 	name := "log/seg-000001.log"
-	disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{Survive: 1})
+	disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{Survive: 1})
 	must(t, disk.Corrupt(name, func(b []byte) []byte {
 		clear(b[vfs.AlignUp(places[24]):vfs.AlignUp(places[34])]) // messages 26 to 35
 		return b
@@ -93,14 +94,14 @@ func TestDamagedLog(t *testing.T) {
 		if _, err := disk.List("log/quarantine"); err != nil {
 			t.Errorf("round %d: the damaged segment is not kept: %v", round, err)
 		}
-		disk = disk.Crash(rand.New(rand.NewPCG(1, uint64(round))), vfs.CrashOptions{})
+		disk = disk.Crash(rand.New(rand.NewPCG(1, uint64(round))), simfs.CrashOptions{})
 	}
 }
 
 // A stream that cannot be opened when the log is damaged, and whose records were all
 // in the damaged range, is told so when it can be opened again: the log has forgotten.
 func TestDamageOfBrokenStream(t *testing.T) {
-	disk, w := vfs.NewMem(), newSim(1)
+	disk, w := simfs.NewMem(), newSim(1)
 	w.options.Shards, w.options.Keys, w.stream.Keys = 1, nil, nil
 	w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20
 	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
@@ -118,7 +119,7 @@ func TestDamageOfBrokenStream(t *testing.T) {
 	end := vfs.AlignUp(s.writer.end.Offset())
 	fill(t, w, other, 3)
 	id, healthy := victim.id, other.id
-	disk = disk.Crash(w.r, vfs.CrashOptions{})
+	disk = disk.Crash(w.r, simfs.CrashOptions{})
 	must(t, disk.Corrupt("log/seg-000001.log", func(b []byte) []byte { clear(b[2*vfs.BlockSize : end]); return b }))
 	restore := hide(t, disk, id)
 	for round := range 3 {
@@ -155,7 +156,7 @@ func TestDamageOfBrokenStream(t *testing.T) {
 // it, and the copy gone: the other copy serves, and the bad one is made again. Both
 // copies: refused, not guessed.
 func TestCopiesDamaged(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, victim, _ := pairOf(t, disk, 1)
 	var c *ConsumerAsset
 	for _, c = range victim.consumers {
@@ -168,7 +169,7 @@ func TestCopiesDamaged(t *testing.T) {
 		for _, name := range names {
 			e, err := disk.Stat(name)
 			must(t, err)
-			try := func(what string, change func(*vfs.Mem)) {
+			try := func(what string, change func(*simfs.Mem)) {
 				broken := disk.Clone()
 				change(broken)
 				report, err := w.open(broken)
@@ -186,10 +187,10 @@ func TestCopiesDamaged(t *testing.T) {
 				}
 			}
 			for at := int64(0); at < e.Size; at++ {
-				try(fmt.Sprintf("%s, byte %d", name, at), func(m *vfs.Mem) { must(t, m.FlipBit(name, at*8+at%8)) })
-				try(fmt.Sprintf("%s cut to %d", name, at), func(m *vfs.Mem) { must(t, m.Cut(name, at)) })
+				try(fmt.Sprintf("%s, byte %d", name, at), func(m *simfs.Mem) { must(t, m.FlipBit(name, at*8+at%8)) })
+				try(fmt.Sprintf("%s cut to %d", name, at), func(m *simfs.Mem) { must(t, m.Cut(name, at)) })
 			}
-			try(name+" removed", func(m *vfs.Mem) { must(t, m.Remove(name)) })
+			try(name+" removed", func(m *simfs.Mem) { must(t, m.Remove(name)) })
 		}
 		broken := disk.Clone()
 		for i, name := range names {
@@ -208,7 +209,7 @@ func TestCopiesDamaged(t *testing.T) {
 // A directory of a later version is refused with a message that says so, and is not
 // touched, even if the older copy of the catalog could be read.
 func TestLaterVersion(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, _ := plain(t, disk)
 	must(t, w.e.Close())
 	for _, names := range [][]string{catalogNames[:], catalogNames[1:]} {

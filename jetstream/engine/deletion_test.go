@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -34,7 +35,7 @@ func streamWithConsumers(t *testing.T, w *sim, fsys vfs.FS) (st *StreamAsset) {
 }
 
 // wholeOrGone opens a disk, and requires that it has the stream with all its consumers, or nothing at all.
-func wholeOrGone(w *sim, disk *vfs.Mem) (gone bool, err error) {
+func wholeOrGone(w *sim, disk *simfs.Mem) (gone bool, err error) {
 	w = w.fork(w.r)
 	report, err := w.open(disk)
 	if err != nil {
@@ -49,14 +50,14 @@ func wholeOrGone(w *sim, disk *vfs.Mem) (gone bool, err error) {
 
 // A power cut can keep a part of the records of a deletion. That must not leave the stream without some consumers.
 func TestDeletionOfAStreamIsAtomic(t *testing.T) {
-	w, disk, deleting, outcomes := newSim(1), vfs.NewMem(), false, map[bool]int{}
-	st := streamWithConsumers(t, w, vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	w, disk, deleting, outcomes := newSim(1), simfs.NewMem(), false, map[bool]int{}
+	st := streamWithConsumers(t, w, simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		if !deleting || !c.Op.Changes() || outcomes[true] >= 30 {
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}
-		return vfs.Fault{Crash: true, After: func() error {
+		return simfs.Fault{Crash: true, After: func() error {
 			for range 20 {
-				gone, err := wholeOrGone(w, disk.Clone().Crash(w.r, vfs.CrashOptions{Survive: 0.5}))
+				gone, err := wholeOrGone(w, disk.Clone().Crash(w.r, simfs.CrashOptions{Survive: 0.5}))
 				outcomes[gone]++
 				if err != nil {
 					t.Fatalf("crash at call %d: %v", c.Number, err)
@@ -74,36 +75,36 @@ func TestDeletionOfAStreamIsAtomic(t *testing.T) {
 
 // The files of the catalog can be written between the deletion of a stream and that of its consumers.
 func TestOpeningDeletesTheConsumersOfADeletedStream(t *testing.T) {
-	w, disk := newSim(1), vfs.NewMem()
+	w, disk := newSim(1), simfs.NewMem()
 	st := streamWithConsumers(t, w, disk)
 	w.e.catalog.doom(st.id)
 	closed := w.e.Close()
-	if gone, err := wholeOrGone(w, disk.Crash(w.r, vfs.CrashOptions{})); !gone || errors.Join(closed, err) != nil {
+	if gone, err := wholeOrGone(w, disk.Crash(w.r, simfs.CrashOptions{})); !gone || errors.Join(closed, err) != nil {
 		t.Fatalf("gone: %t, %v", gone, errors.Join(closed, err))
 	}
 }
 
 func TestOpeningSurvivesFilesThatCannotBeRemoved(t *testing.T) {
-	for _, refused := range []vfs.Op{vfs.OpRename, vfs.OpRemove} {
-		w, disk := newSim(1), vfs.NewMem()
+	for _, refused := range []simfs.Op{simfs.OpRename, simfs.OpRemove} {
+		w, disk := newSim(1), simfs.NewMem()
 		st := streamWithConsumers(t, w, disk)
 		w.e.catalog.doom(st.id)
 		if err := w.e.Close(); err != nil {
 			t.Fatal(err)
 		}
-		disk = disk.Crash(w.r, vfs.CrashOptions{})
+		disk = disk.Crash(w.r, simfs.CrashOptions{})
 		w = w.fork(w.r)
-		report, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		report, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			if c.Op == refused && strings.HasPrefix(c.Name, streamDir(st.id)) {
-				return vfs.Fault{Err: fs.ErrPermission}
+				return simfs.Fault{Err: fs.ErrPermission}
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}))
 		if err != nil || report.Streams != 0 || len(report.Quarantined) > 0 {
 			t.Fatalf("%v is refused: %+v, %v", refused, report, err)
 		}
 		closed := w.e.Close()
-		disk = disk.Crash(w.r, vfs.CrashOptions{})
+		disk = disk.Crash(w.r, simfs.CrashOptions{})
 		gone, err := wholeOrGone(w, disk)
 		if left, _ := disk.List(streamsDir); !gone || len(left) > 0 || errors.Join(closed, err) != nil {
 			t.Errorf("after %v was refused, gone: %t, left: %v, %v", refused, gone, left, errors.Join(closed, err))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -20,14 +21,14 @@ func (roomyDisk) Space() (vfs.Space, error) { return vfs.Space{Total: 1 << 40, F
 // While the file of a large message is not synced, another shard's messages become durable, and this shard's do not.
 func TestLargeMessageHoldsUpNoOtherShard(t *testing.T) {
 	t.Parallel()
-	disk, syncing, goOn := vfs.NewMem(), make(chan struct{}), make(chan struct{})
+	disk, syncing, goOn := simfs.NewMem(), make(chan struct{}), make(chan struct{})
 	begin, release := sync.OnceFunc(func() { close(syncing) }), sync.OnceFunc(func() { close(goOn) })
-	e, _, err := Open(roomyDisk{vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpSyncData && path.Ext(c.Name) == ".blk" {
+	e, _, err := Open(roomyDisk{simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpSyncData && path.Ext(c.Name) == ".blk" {
 			begin()
 			<-goOn
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})}, Options{Shards: 2})
 	must(t, err)
 	var apps [2]*marks
@@ -79,7 +80,7 @@ func TestLargeMessageHoldsUpNoOtherShard(t *testing.T) {
 	release()
 	apps[0].wait(t, last)
 
-	after, _, err := Open(disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), Options{Shards: 2})
+	after, _, err := Open(disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{}), Options{Shards: 2})
 	must(t, err)
 	defer after.Close()
 	for i, size := range []int{directAlways, directAlways, 10} {

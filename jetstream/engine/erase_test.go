@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
 const secret = "SECRET-4711-SECRET"
 
 // readable are the files that contain the secret.
-func readable(t *testing.T, disk *vfs.Mem) (names []string) {
+func readable(t *testing.T, disk *simfs.Mem) (names []string) {
 	for name, content := range contents(t, disk, ".") {
 		if strings.Contains(content, secret) {
 			names = append(names, name)
@@ -33,7 +33,7 @@ func TestErasedUnreadable(t *testing.T) {
 			payload = bytes.Repeat(payload, 300<<10/len(secret))
 		}
 		for _, end := range []string{"runs on", "stops", "is killed"} {
-			disk := vfs.NewMem()
+			disk := simfs.NewMem()
 			w, st := plain(t, disk)
 			w.options.ScrubRate = -1
 			s := w.e.shards[0]
@@ -55,7 +55,7 @@ func TestErasedUnreadable(t *testing.T) {
 			case "stops":
 				must(t, w.e.Close())
 			case "is killed":
-				disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{Survive: 1})
+				disk = disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{Survive: 1})
 				_, err := w.open(disk)
 				must(t, err)
 				fallthrough

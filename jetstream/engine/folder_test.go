@@ -8,23 +8,23 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
 // A new stream costs one sync. After a power cut before it has a folder, it is there with its
 // limits, first sequence, messages and consumer, also if the key has changed.
 func TestNewStreamCostsOneSync(t *testing.T) {
-	disk, syncs := vfs.NewMem(), 0
+	disk, syncs := simfs.NewMem(), 0
 	w := newSim(1)
 	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
 	w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20
 	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
-	_, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	_, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		if c.Op.Syncs() {
 			syncs++
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	must(t, err)
 	s := w.e.shards[0]
@@ -52,7 +52,7 @@ func TestNewStreamCostsOneSync(t *testing.T) {
 		w.options.Keys, w.stream.Keys = keys, keys
 		crashed := disk.Clone()
 		for _, idle := range []time.Duration{0, 0, 5 * time.Second, 0} {
-			crashed = crashed.Crash(w.r, vfs.CrashOptions{})
+			crashed = crashed.Crash(w.r, simfs.CrashOptions{})
 			report, err := w.open(crashed)
 			must(t, err)
 			must(t, clean(report))
@@ -66,17 +66,17 @@ func TestNewStreamCostsOneSync(t *testing.T) {
 
 // killedFolderScenario kills the process in each call while it makes the folder of a stream. The
 // next process sees names that are not on disk, saves the catalog and loses power.
-func killedFolderScenario(skip func(vfs.Call) bool) error {
+func killedFolderScenario(skip func(simfs.Call) bool) error {
 	for n, last := int64(1), false; !last; n++ {
-		w, disk := newSim(1), vfs.NewMem()
+		w, disk := newSim(1), simfs.NewMem()
 		w.options.Shards = 1
-		var killed *vfs.Mem
+		var killed *simfs.Mem
 		from := int64(-1)
-		fsys := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		fsys := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			if from >= 0 && c.Number == from+n {
 				killed = disk.Clone()
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})
 		if _, err := w.open(fsys); err != nil {
 			return err
@@ -91,13 +91,14 @@ func killedFolderScenario(skip func(vfs.Call) bool) error {
 		if last = killed == nil; last {
 			killed = disk.Clone()
 		}
-		if _, err := w.open(vfs.NewFaulty(killed, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })); err != nil {
+		skipping := simfs.NewFaulty(killed, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+		if _, err := w.open(skipping); err != nil {
 			return err
 		}
 		if err := w.settle(); err != nil {
 			return err
 		}
-		report, err := w.open(killed.Crash(rand.New(rand.NewPCG(3, uint64(n))), vfs.CrashOptions{}))
+		report, err := w.open(killed.Crash(rand.New(rand.NewPCG(3, uint64(n))), simfs.CrashOptions{}))
 		if err != nil || report.Streams != 1 {
 			return fmt.Errorf("killed at call %d: %+v, %v", n, report, err)
 		}
@@ -106,18 +107,18 @@ func killedFolderScenario(skip func(vfs.Call) bool) error {
 }
 
 func TestKilledWhileMakingFolder(t *testing.T) {
-	must(t, killedFolderScenario(func(vfs.Call) bool { return false }))
+	must(t, killedFolderScenario(func(simfs.Call) bool { return false }))
 }
 
 // A folder that could not be made durable is removed again. A power cut may keep any part of that removal.
 func TestPowerCutAfterAFailedFolder(t *testing.T) {
-	w, disk, failing := newSim(1), vfs.NewMem(), false
+	w, disk, failing := newSim(1), simfs.NewMem(), false
 	w.options.Shards = 1
-	_, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	_, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		if failing && c.Op.Syncs() && c.Name == streamsDir {
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	must(t, err)
 	failing = true
@@ -128,7 +129,7 @@ func TestPowerCutAfterAFailedFolder(t *testing.T) {
 	for seed := range uint64(300) {
 		crashed := disk.Clone()
 		for start := range 2 { // the first start makes the folder
-			crashed = crashed.Crash(rand.New(rand.NewPCG(seed, 3)), vfs.CrashOptions{Survive: 0.5})
+			crashed = crashed.Crash(rand.New(rand.NewPCG(seed, 3)), simfs.CrashOptions{Survive: 0.5})
 			w = newSim(1)
 			report, err := w.open(crashed)
 			if err != nil || report.Streams != 1 {
@@ -145,7 +146,7 @@ func TestFoldersYieldToALoad(t *testing.T) {
 	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
 	w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20
 	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
-	_, err := w.open(vfs.NewMem())
+	_, err := w.open(simfs.NewMem())
 	must(t, err)
 	s := w.e.shards[0]
 	var streams []*StreamAsset

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -66,7 +67,7 @@ func FuzzCatalogChange(f *testing.F) {
 
 // Any bytes as a tail are refused or end.
 func FuzzTail(f *testing.F) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, err := newTail(disk, "t", 7, 20)
 	if err != nil {
 		f.Fatal(err)
@@ -87,7 +88,7 @@ func FuzzTail(f *testing.F) {
 			b = bytes.Clone(b)
 			little.PutUint64(b[32:], xxhash.Sum64(b[:32]))
 		}
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		if err := vfs.WriteFile(disk, "t", b); err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -92,12 +92,12 @@ func TestFloodIsWrittenOnceOnEachReplica(t *testing.T) {
 			written := map[raft.ServerID]int64{}
 			c := shortCluster(t, func(c *cluster) {
 				c.direct, c.history, c.stream = true, nil, StreamOptions{Options: store.Options{Limits: w.limits}}
-				c.hook = func(n *node) vfs.Hook {
-					return func(call vfs.Call) vfs.Fault {
-						if (call.Op == vfs.OpWrite || call.Op == vfs.OpWriteSync) && strings.HasPrefix(call.Name, streamsDir) {
+				c.hook = func(n *node) simfs.Hook {
+					return func(call simfs.Call) simfs.Fault {
+						if (call.Op == simfs.OpWrite || call.Op == simfs.OpWriteSync) && strings.HasPrefix(call.Name, streamsDir) {
 							written[n.id] += call.Len
 						}
-						return vfs.Fault{}
+						return simfs.Fault{}
 					}
 				}
 			})

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -24,12 +24,12 @@ func groupCrashAtEveryCall(t *testing.T, change func(*cluster)) {
 	seeds.Each(t, 2, func(t *testing.T, seed uint64) {
 		crashes, armed := 0, false
 		var c *cluster
-		hook := func(n *node) vfs.Hook {
-			return func(call vfs.Call) (fault vfs.Fault) {
+		hook := func(n *node) simfs.Hook {
+			return func(call simfs.Call) (fault simfs.Fault) {
 				if armed && n.id == 2 && call.Op.Changes() && call.Number%stride == 0 {
 					fault.Crash, fault.After = true, func() error {
 						crashes++
-						n.checkCopy(n.disk.Clone().Crash(c.r, vfs.CrashOptions{Survive: []float64{0, 0.5, 1}[crashes%3]}))
+						n.checkCopy(n.disk.Clone().Crash(c.r, simfs.CrashOptions{Survive: []float64{0, 0.5, 1}[crashes%3]}))
 						return nil
 					}
 				}
@@ -66,7 +66,7 @@ func groupCrashAtEveryCall(t *testing.T, change func(*cluster)) {
 }
 
 // checkCopy opens a crashed copy of the node's disk, alone.
-func (n *node) checkCopy(disk *vfs.Mem) {
+func (n *node) checkCopy(disk *simfs.Mem) {
 	alone := *n.c
 	alone.nodes, alone.hook = nil, nil
 	other := &node{c: &alone, id: n.id, disk: disk, start: n.start}
@@ -92,7 +92,7 @@ func (n *node) checkCopy(disk *vfs.Mem) {
 }
 
 // flip damages the first place in the files below dir that has a text.
-func flip(t *testing.T, disk *vfs.Mem, dir, text string) {
+func flip(t *testing.T, disk *simfs.Mem, dir, text string) {
 	t.Helper()
 	for name, data := range contents(t, disk, ".") {
 		if at := strings.Index(data, text); at >= 0 && strings.HasPrefix(name, dir) {
@@ -234,8 +234,8 @@ func TestFollowerWithOtherFiguresStops(t *testing.T) {
 func TestStoppedGroupKeepsItsRecords(t *testing.T) {
 	broken := ""
 	c := newCluster(t, 1, func(c *cluster) {
-		c.hook = func(n *node) vfs.Hook {
-			return func(call vfs.Call) (fault vfs.Fault) {
+		c.hook = func(n *node) simfs.Hook {
+			return func(call simfs.Call) (fault simfs.Fault) {
 				if n.id == 1 && broken != "" && strings.HasPrefix(call.Name, broken) {
 					fault.Err = syscall.EACCES
 				}

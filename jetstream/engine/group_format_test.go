@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -89,11 +90,11 @@ func saveVersion2(t *testing.T) {
 }
 
 // unpack returns a disk with the files below a folder of an archive.
-func unpack(t *testing.T, name, folder string) *vfs.Mem {
+func unpack(t *testing.T, name, folder string) *simfs.Mem {
 	archive, err := zip.OpenReader(name)
 	must(t, err)
 	defer archive.Close()
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	for _, f := range archive.File {
 		if inner, ok := strings.CutPrefix(f.Name, folder+"/"); ok || folder == "." {
 			data, err := fs.ReadFile(archive, f.Name)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -59,7 +59,7 @@ func (n *node) grow(st *StreamAsset) {
 }
 
 func saveGrowthSteps(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	c, n := alone(t, disk)
 	change := func(st *StreamAsset, seq store.Seq) {
 		_, err := st.Messages.Append(&store.Message{Subject: []byte("a"), Time: c.now, Payload: fmt.Append(nil, "message ", seq)})
@@ -79,7 +79,7 @@ func saveGrowthSteps(t *testing.T) {
 	c.run(time.Second)
 
 	// The two directories are those just before and just after the entry of the group is durable.
-	steps := map[string]*vfs.Mem{}
+	steps := map[string]*simfs.Mem{}
 	n.grow(st)
 	for i := 0; steps["entry"] == nil; i++ {
 		if i == 1000 {
@@ -88,7 +88,7 @@ func saveGrowthSteps(t *testing.T) {
 		if !c.step() {
 			c.now += int64(time.Millisecond)
 		}
-		left := disk.Clone().Crash(c.r, vfs.CrashOptions{})
+		left := disk.Clone().Crash(c.r, simfs.CrashOptions{})
 		e, _, err := Open(left.Clone(), c.options)
 		must(t, err)
 		steps[map[bool]string{false: "checkpoint", true: "entry"}[e.shards[0].list[0].group != nil]] = left

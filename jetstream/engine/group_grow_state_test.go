@@ -7,14 +7,14 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/filled"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
 // A growth moves a consumer's state from its own files to the checkpoint of the group.
 func TestWholeStateSurvivesAGrowth(t *testing.T) {
 	want := filled.Struct[store.ConsumerChange]("Settled")
-	c, n := alone(t, vfs.NewMem())
+	c, n := alone(t, simfs.NewMem())
 	n.do(func() {
 		n.s.CreateStream([]byte("stream"), c.stream, func(st *StreamAsset, err error) {
 			must(t, err)

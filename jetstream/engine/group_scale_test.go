@@ -12,6 +12,7 @@ import (
 
 	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -129,7 +130,7 @@ func TestScaleOfOneGroup(t *testing.T) {
 
 func TestScaleOfManyGroups(t *testing.T) {
 	groups := scaled(10_000)
-	c, n := alone(t, vfs.NewMem())
+	c, n := alone(t, simfs.NewMem())
 	timed(t, fmt.Sprintf("creating %d groups with 10 consumers and a message each", groups), func() {
 		for id := range raft.GroupID(groups) {
 			n.createAlone(id + 1)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -98,9 +99,9 @@ func TestGroupProposesNoOversizedChangeSet(t *testing.T) {
 func withoutDescriptors(t *testing.T) (c *cluster, m *member, mend func()) {
 	var short *node
 	c = newCluster(t, 1, func(c *cluster) {
-		c.hook = func(n *node) vfs.Hook {
-			return func(call vfs.Call) (fault vfs.Fault) {
-				if n == short && call.Op == vfs.OpOpen && strings.HasPrefix(call.Name, streamsDir) {
+		c.hook = func(n *node) simfs.Hook {
+			return func(call simfs.Call) (fault simfs.Fault) {
+				if n == short && call.Op == simfs.OpOpen && strings.HasPrefix(call.Name, streamsDir) {
 					fault.Err = syscall.EMFILE
 				}
 				return fault
@@ -148,10 +149,10 @@ func TestReloadOutlastsALongOutage(t *testing.T) {
 func TestFollowerOutlastsFailedReadsOfAnEntry(t *testing.T) {
 	var failing *member
 	c := newCluster(t, 1, func(c *cluster) {
-		c.hook = func(n *node) vfs.Hook {
-			return func(call vfs.Call) (fault vfs.Fault) {
+		c.hook = func(n *node) simfs.Hook {
+			return func(call simfs.Call) (fault simfs.Fault) {
 				applying := failing != nil && n == failing.n && !failing.g.reloading()
-				if applying && call.Op == vfs.OpRead && strings.HasSuffix(call.Name, ".blk") {
+				if applying && call.Op == simfs.OpRead && strings.HasSuffix(call.Name, ".blk") {
 					fault.Err = syscall.EIO
 				}
 				return fault

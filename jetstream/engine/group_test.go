@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/fields"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -292,7 +293,7 @@ func TestFirstGroupRaisesTheVersion(t *testing.T) {
 	for n.replicas[1] == nil {
 		c.step()
 	}
-	if v := version(n.disk.Clone().Crash(c.r, vfs.CrashOptions{})); v != 2 {
+	if v := version(n.disk.Clone().Crash(c.r, simfs.CrashOptions{})); v != 2 {
 		t.Fatalf("version %d is on disk at the first record of a group", v)
 	}
 }
@@ -356,12 +357,12 @@ func TestGroupInMemoryKeepsOnlyItsConsumers(t *testing.T) {
 func TestGroupInQuarantineCanBeOpened(t *testing.T) {
 	full := true
 	c := newCluster(t, 1, func(c *cluster) {
-		c.hook = func(*node) vfs.Hook {
-			return func(call vfs.Call) vfs.Fault {
-				if full && call.Op == vfs.OpWrite && strings.Contains(call.Name, tailEnding) {
-					return vfs.Fault{Err: syscall.ENOSPC}
+		c.hook = func(*node) simfs.Hook {
+			return func(call simfs.Call) simfs.Fault {
+				if full && call.Op == simfs.OpWrite && strings.Contains(call.Name, tailEnding) {
+					return simfs.Fault{Err: syscall.ENOSPC}
 				}
-				return vfs.Fault{}
+				return simfs.Fault{}
 			}
 		}
 	})

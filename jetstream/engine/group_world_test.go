@@ -12,6 +12,7 @@ import (
 
 	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -28,7 +29,7 @@ type cluster struct {
 	options     Options
 	stream      StreamOptions
 	history     map[raft.GroupID]*history // nil: nothing is compared
-	hook        func(*node) vfs.Hook
+	hook        func(*node) simfs.Hook
 	windowBytes int
 	disk        func(*node) vfs.FS // instead of node.disk
 	direct      bool               // the replicas may log short entries
@@ -48,7 +49,7 @@ type node struct {
 	AppDefaults
 	c        *cluster
 	id       raft.ServerID
-	disk     *vfs.Mem
+	disk     *simfs.Mem
 	start    uint64
 	e        *Engine // nil while it is down
 	s        *Shard
@@ -107,7 +108,7 @@ func newCluster(t testing.TB, seed uint64, change func(*cluster)) *cluster {
 		change(c)
 	}
 	for i := range 3 {
-		c.nodes = append(c.nodes, &node{c: c, id: raft.ServerID(i + 1), disk: vfs.NewMem()})
+		c.nodes = append(c.nodes, &node{c: c, id: raft.ServerID(i + 1), disk: simfs.NewMem()})
 	}
 	for _, n := range c.nodes {
 		n.open()
@@ -120,7 +121,7 @@ func (n *node) open() {
 	c.t.Helper()
 	var fsys vfs.FS = n.disk
 	if c.hook != nil {
-		fsys = vfs.NewFaulty(n.disk, c.hook(n))
+		fsys = simfs.NewFaulty(n.disk, c.hook(n))
 	}
 	if c.disk != nil {
 		fsys = c.disk(n)
@@ -173,7 +174,7 @@ func (n *node) serve(g *Group) *member {
 
 // crash cuts the power.
 func (n *node) crash(survive float64) {
-	n.disk, n.e = n.disk.Crash(n.c.r, vfs.CrashOptions{Survive: survive}), nil
+	n.disk, n.e = n.disk.Crash(n.c.r, simfs.CrashOptions{Survive: survive}), nil
 	n.c.connect()
 }
 

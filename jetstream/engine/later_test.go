@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/raft"
 )
 
@@ -54,7 +54,7 @@ func TestUnknownRecordOfAGroupIsALaterVersion(t *testing.T) {
 // Without a group, the stream or consumer is not opened, and the report has the reason.
 func TestUnknownRecordIsALaterVersion(t *testing.T) {
 	for _, ofConsumer := range []bool{false, true} {
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		w, st := plain(t, disk)
 		c, err := w.e.shards[0].CreateConsumer(st, nil)
 		must(t, err)
@@ -64,7 +64,7 @@ func TestUnknownRecordIsALaterVersion(t *testing.T) {
 		}
 		a.Append(50, []byte{1}, nil)
 		must(t, w.settle())
-		report, err := w.open(disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{Survive: 1}))
+		report, err := w.open(disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{Survive: 1}))
 		must(t, err)
 		if err := report.Broken[a.id]; !errors.Is(err, ErrVersion) {
 			t.Errorf("consumer %v: %v", ofConsumer, err)
@@ -74,7 +74,7 @@ func TestUnknownRecordIsALaterVersion(t *testing.T) {
 
 // The catalog counts its size across changes and restarts, and takes no stream when it is nearly too large for an opening.
 func TestFullCatalogRefusesStreams(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, st := plain(t, disk)
 	s := w.e.shards[0]
 	c, err := s.CreateConsumer(st, make([]byte, 100))

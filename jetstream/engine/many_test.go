@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
@@ -16,7 +16,7 @@ import (
 func TestConsumersWithoutFiles(t *testing.T) {
 	const n = 50
 	var opened atomic.Int64
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	e, _, err := Open(disk, Options{Workers: 1})
 	must(t, err)
 	s := e.Shards()[0]
@@ -42,11 +42,11 @@ func TestConsumersWithoutFiles(t *testing.T) {
 	s.wantAll() // so that this one has files
 	run()
 	create(1, n)
-	watched := vfs.NewFaulty(disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpOpen && strings.Contains(c.Name, consumersDir+"/") {
+	watched := simfs.NewFaulty(disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{}), func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpOpen && strings.Contains(c.Name, consumersDir+"/") {
 			opened.Add(1)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	e, report, err := Open(watched, Options{Workers: 1})
 	must(t, err)

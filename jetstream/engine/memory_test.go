@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -130,7 +131,7 @@ func TestIdleBucketKeepsColumns(t *testing.T) {
 
 // A stream that has become idle does not keep its last messages in memory until the next checkpoint.
 func TestIdleStreamWritesItsChunks(t *testing.T) {
-	e, _, err := Open(vfs.NewMem(), Options{Shards: 1, ScrubRate: -1})
+	e, _, err := Open(simfs.NewMem(), Options{Shards: 1, ScrubRate: -1})
 	must(t, err)
 	defer e.Close()
 	s, now := e.shards[0], int64(1e18)
@@ -164,7 +165,7 @@ func TestIdleStreamWritesItsChunks(t *testing.T) {
 func TestLimitsOfManyShards(t *testing.T) {
 	f := func(shards int, memory, want int64) {
 		t.Helper()
-		e, _, err := Open(vfs.NewMem(), Options{Shards: shards, Memory: func() int64 { return memory }})
+		e, _, err := Open(simfs.NewMem(), Options{Shards: shards, Memory: func() int64 { return memory }})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -100,7 +100,7 @@ type Options struct {
 	// clock: Start adds actors to the scheduler, and Close waits in it. With the same Random
 	// and the same order of steps, the engine then writes the same bytes.
 	Scheduler step.Scheduler
-	// Salvage is for tools that only read, on a vfs.Overlay, and never start the engine. Groups
+	// Salvage is for tools that only read, on an overlay.Overlay, and never start the engine. Groups
 	// then also apply the entries that they do not know to be committed, and the streams in
 	// quarantine are opened, too.
 	Salvage bool

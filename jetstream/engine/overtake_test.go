@@ -9,6 +9,7 @@ import (
 
 	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -49,26 +50,26 @@ func (l *logActors) writeFiles() bool {
 type neighbours struct {
 	*sim
 	t       *testing.T
-	disk    *vfs.Mem
+	disk    *simfs.Mem
 	files   *logActors
 	s       *Shard
 	streams []*StreamAsset
-	writes  []vfs.Call // and syncs of blocks
+	writes  []simfs.Call // and syncs of blocks
 }
 
 const largeSize = 2000
 
 func newNeighbours(t *testing.T, seed uint64, log commitlog.Options) *neighbours {
-	n := &neighbours{sim: newSim(seed), t: t, disk: vfs.NewMem()}
+	n := &neighbours{sim: newSim(seed), t: t, disk: simfs.NewMem()}
 	n.files = &logActors{now: &n.now}
 	n.options.Shards, n.options.Keys, n.stream = 1, nil, StreamOptions{DirectBytes: largeSize}
 	log.Identity, log.SettleAfter = 1, -1
 	n.options.Log, n.options.Scheduler = log, n.files
-	_, err := n.open(roomyDisk{vfs.NewFaulty(n.disk, func(c vfs.Call) vfs.Fault {
-		if path.Ext(c.Name) == ".blk" && (c.Op == vfs.OpWrite || c.Op == vfs.OpSyncData) {
+	_, err := n.open(roomyDisk{simfs.NewFaulty(n.disk, func(c simfs.Call) simfs.Fault {
+		if path.Ext(c.Name) == ".blk" && (c.Op == simfs.OpWrite || c.Op == simfs.OpSyncData) {
 			n.writes = append(n.writes, c)
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})})
 	must(t, err)
 	n.s = n.e.shards[0]
@@ -104,7 +105,7 @@ func (n *neighbours) runLog() {
 // afterCrash returns the number of messages that each stream has after a power cut. It checks their content.
 func (n *neighbours) afterCrash(survive float64) (counts []int) {
 	other := n.fork(rand.New(rand.NewPCG(n.r.Uint64(), 1)))
-	report, err := other.open(n.disk.Clone().Crash(other.r, vfs.CrashOptions{Survive: survive}))
+	report, err := other.open(n.disk.Clone().Crash(other.r, simfs.CrashOptions{Survive: survive}))
 	must(n.t, err)
 	if len(report.Lacking) > 0 {
 		n.t.Fatalf("%+v", report)
@@ -364,7 +365,7 @@ func TestFloodIsWrittenInPiecesBesideAQuietStream(t *testing.T) {
 		var unsynced, most int64
 		for _, c := range n.writes {
 			unsynced += c.Len
-			if c.Op == vfs.OpSyncData {
+			if c.Op == simfs.OpSyncData {
 				unsynced = 0
 			}
 			most = max(most, unsynced)

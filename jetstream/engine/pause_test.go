@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
@@ -18,7 +18,7 @@ func TestPausedStream(t *testing.T) {
 
 func pausedPurge(t *testing.T, crash bool) {
 	const messages, mortal = 3000, 10
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, st := plain(t, disk)
 	for n := range messages + mortal {
 		m := &store.Message{Time: w.now, Subject: fmt.Appendf(nil, "s.%d.%d", n%3, n)}
@@ -30,7 +30,7 @@ func pausedPurge(t *testing.T, crash bool) {
 	}
 	must(t, st.Messages.Erase(2))
 	must(t, w.settle())
-	pauses, crashed := 0, (*vfs.Mem)(nil)
+	pauses, crashed := 0, (*simfs.Mem)(nil)
 	st.Messages.Pace(func(int) {
 		pauses++
 		if crashed != nil {
@@ -44,7 +44,7 @@ func pausedPurge(t *testing.T, crash bool) {
 			t.Fatalf("during a pause, %d messages became %d, and the checkpoint went from %d to %d", held, now, saved, st.saved)
 		}
 		if crash && held < messages { // some of the purged messages are gone, and others are not
-			crashed = disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+			crashed = disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 		}
 	})
 	n, err := st.Messages.Purge(store.Purge{Filter: store.NewFilter("s.0.*")})

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -51,7 +52,7 @@ func TestPhases(t *testing.T) {
 	phases := []phase{{nil, false, 1}, {nil, true, 3}, {[]store.Key{a}, false, 2}, {[]store.Key{b, a}, true, 5},
 		{[]store.Key{b}, true, 1}, {[]store.Key{c}, false, 4}, {[]store.Key{b}, true, 2}}
 	for seed := uint64(1); seed <= max(1, 2/stride); seed++ {
-		w, disk := newSim(seed), vfs.NewMem()
+		w, disk := newSim(seed), simfs.NewMem()
 		w.options.Log.SyncInterval = 0
 		want := ""
 		for i, p := range phases {
@@ -77,7 +78,7 @@ func TestPhases(t *testing.T) {
 			must(t, w.settle())
 			want, err = w.all()
 			must(t, err)
-			disk = disk.Crash(w.r, vfs.CrashOptions{})
+			disk = disk.Crash(w.r, simfs.CrashOptions{})
 		}
 		w.enter(phase{[]store.Key{a}, false, 1})
 		if _, err := w.open(disk.Clone()); !errors.Is(err, ErrKey) {
@@ -88,20 +89,20 @@ func TestPhases(t *testing.T) {
 
 // crashPhase opens the directory in a new way and crashes at some of the calls; what
 // is left must be the same.
-func (w *sim) crashPhase(disk *vfs.Mem, want string) error {
+func (w *sim) crashPhase(disk *simfs.Mem, want string) error {
 	for n := int64(1); ; n += 8 + stride {
-		below, crashed := disk.Clone(), (*vfs.Mem)(nil)
+		below, crashed := disk.Clone(), (*simfs.Mem)(nil)
 		r := rand.New(rand.NewPCG(9, uint64(n)))
 		w.doubt = nil
-		_, err := w.open(vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
+		_, err := w.open(simfs.NewFaulty(below, func(c simfs.Call) simfs.Fault {
 			if crashed == nil && c.Number >= n && c.Op.Changes() {
 				n = c.Number
-				return vfs.Fault{Crash: true, After: func() error {
-					crashed = below.Crash(r, vfs.CrashOptions{Survive: float64(n%3) / 2})
+				return simfs.Fault{Crash: true, After: func() error {
+					crashed = below.Crash(r, simfs.CrashOptions{Survive: float64(n%3) / 2})
 					return vfs.ErrCrashed
 				}}
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}))
 		if err == nil {
 			w.now += 5e9
@@ -124,7 +125,7 @@ func (w *sim) crashPhase(disk *vfs.Mem, want string) error {
 // A wrong key is an error that says so, and touches nothing.
 func TestWrongKey(t *testing.T) {
 	a, b := store.DeriveKey(store.ChaCha, "old", "x", ""), store.DeriveKey(store.AES, "new", "x", "")
-	w, disk := newSim(1), vfs.NewMem()
+	w, disk := newSim(1), simfs.NewMem()
 	w.enter(phase{[]store.Key{a}, true, 2})
 	_, err := w.open(disk)
 	must(t, err)
@@ -169,7 +170,7 @@ func TestWrongKey(t *testing.T) {
 }
 
 // contents are all files below a folder.
-func contents(t *testing.T, disk *vfs.Mem, dir string) map[string]string {
+func contents(t *testing.T, disk *simfs.Mem, dir string) map[string]string {
 	all := map[string]string{}
 	entries, err := disk.List(dir)
 	must(t, err)

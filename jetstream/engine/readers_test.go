@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )
@@ -73,7 +73,7 @@ func TestReadersBesideShards(t *testing.T) {
 	if testing.Short() {
 		turns = 100
 	}
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	o := Options{Shards: 2, Workers: 3, ScrubRate: 64 << 20, ScrubRest: time.Millisecond,
 		Log:     commitlog.Options{SegmentBytesMin: 64 << 10, SegmentBytesMax: 128 << 10, PressureBytes: 256 << 10},
 		Damaged: func(d Damage) { t.Errorf("damage: %+v", d) }}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -108,7 +109,7 @@ func TestSpaceReturns(t *testing.T) {
 	for i, way := range ways {
 		for k, streams := range []int{1, 30} {
 			const messages = 6000
-			disk := vfs.NewMem()
+			disk := simfs.NewMem()
 			w := roomy(t, disk, 1<<30)
 			for range streams {
 				way.load(w, w.newStream(t, way.limits), messages/streams)
@@ -119,7 +120,7 @@ func TestSpaceReturns(t *testing.T) {
 				must(t, w.e.Close())
 			}
 			if end != "runs" {
-				disk = disk.Crash(w.r, vfs.CrashOptions{})
+				disk = disk.Crash(w.r, simfs.CrashOptions{})
 				_, err := w.open(disk)
 				must(t, err)
 			}
@@ -147,7 +148,7 @@ func TestSpaceUnderLoad(t *testing.T) {
 	r := seeds.Rand(t, 1)
 	for _, size := range []int{1000, 100_000, 300_000} {
 		for _, limits := range []store.Limits{{MaxBytes: room}, {MaxMsgsPerSubject: 1}} {
-			disk := vfs.NewMem()
+			disk := simfs.NewMem()
 			w := roomy(t, disk, room)
 			st, peak := w.newStream(t, limits), int64(0)
 			for range 24 {
@@ -163,7 +164,7 @@ func TestSpaceUnderLoad(t *testing.T) {
 
 // Columns of removed messages do not keep the space that their records have returned.
 func TestSparseBlocksShrink(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := roomy(t, disk, 1<<30)
 	st := w.newStream(t, store.Limits{})
 	const n = 100_000
@@ -187,11 +188,11 @@ func TestSparseBlocksShrink(t *testing.T) {
 func TestChunksAreWrittenOnce(t *testing.T) {
 	for _, size := range []int{64 << 10, 128 << 10} {
 		var written, transfers int64
-		w := roomy(t, vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-			if strings.HasSuffix(c.Name, ".blk") && c.Op == vfs.OpWrite {
+		w := roomy(t, simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+			if strings.HasSuffix(c.Name, ".blk") && c.Op == simfs.OpWrite {
 				written, transfers = written+c.Len, transfers+1
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}), 1<<30)
 		st := w.newStream(t, store.Limits{})
 		w.put(t, st, 1, size, one)
@@ -218,20 +219,20 @@ func TestChunksAreWrittenOnce(t *testing.T) {
 // A power cut at any call of sweeps and of a shrinking log loses nothing.
 func TestCrashWhileReclaiming(t *testing.T) {
 	seeds.Each(t, seeds.Count[uint64](1, 2), func(t *testing.T, seed uint64) {
-		w, disk := newSim(seed), vfs.NewMem()
+		w, disk := newSim(seed), simfs.NewMem()
 		w.options.RoomBytes = new(int64(64 << 10)) // so that every byte counts as waste
 		w.options.Log.SegmentBytesMax, w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 128<<10, 1<<20, 4<<20
 		w.stream.Options.BlockBytes = 64 << 10
 		next, crashes := int64(-1), 0
-		_, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		_, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			if next < 0 || c.Number < next || !c.Op.Changes() || t.Failed() {
-				return vfs.Fault{}
+				return simfs.Fault{}
 			}
 			next = c.Number + stride
 			crashes++
-			return vfs.Fault{Crash: true, After: func() error {
+			return simfs.Fault{Crash: true, After: func() error {
 				r := rand.New(rand.NewPCG(seed, uint64(c.Number)))
-				if err := w.fork(r).verify(disk.Clone().Crash(r, vfs.CrashOptions{Survive: float64(crashes%3) / 2}), r); err != nil {
+				if err := w.fork(r).verify(disk.Clone().Crash(r, simfs.CrashOptions{Survive: float64(crashes%3) / 2}), r); err != nil {
 					t.Errorf("crash at call %d (%v %s): %v", c.Number, c.Op, c.Name, err)
 				}
 				return nil
@@ -263,7 +264,7 @@ func TestCrashWhileReclaiming(t *testing.T) {
 // Messages of a run are readable before, while and after the log writes them, and their memory
 // is free afterwards.
 func TestRunsAreReadable(t *testing.T) {
-	r, w := seeds.Rand(t, 1), roomy(t, vfs.NewMem(), 1<<30)
+	r, w := seeds.Rand(t, 1), roomy(t, simfs.NewMem(), 1<<30)
 	st := w.newStream(t, store.Limits{})
 	must(t, w.settle())
 	var sums []uint32
@@ -302,26 +303,26 @@ func TestRunsAreReadable(t *testing.T) {
 // after a crash must not use the name of a file that the crash has left for removal.
 func TestCrashesBetweenSweeps(t *testing.T) {
 	seeds.Each(t, max(2, seeds.Count[uint64](2, 5)/stride), func(t *testing.T, seed uint64) {
-		w, disk := newSim(2*seed+1), vfs.NewMem()
+		w, disk := newSim(2*seed+1), simfs.NewMem()
 		w.options.Shards, w.options.RoomBytes = 1, new(int64(1<<30))
 		w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20 // it asks for no checkpoints
 		w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
 		w.stream.Options.BlockBytes, w.stream.DirectBytes = 8<<20, 4000
 		var want [][]moment
 		for round := range 8 {
-			var crashed *vfs.Mem
+			var crashed *simfs.Mem
 			left := -1 // changing calls until the crash
-			report, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+			report, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 				if c.Op.Changes() && left >= 0 {
 					if left--; left < 0 {
 						want = w.want()
 						crashed = disk.Clone()
 						if w.r.IntN(2) == 0 { // a power cut, or else a kill
-							crashed = crashed.Crash(w.r, vfs.CrashOptions{Survive: 0.5})
+							crashed = crashed.Crash(w.r, simfs.CrashOptions{Survive: 0.5})
 						}
 					}
 				}
-				return vfs.Fault{}
+				return simfs.Fault{}
 			}))
 			must(t, err)
 			if err = cmp.Or(clean(report), w.same(want)); err != nil {
@@ -353,14 +354,14 @@ func TestCrashesBetweenSweeps(t *testing.T) {
 // The log overwrites an erased message before it removes the file in a rest, and is small after
 // ten seconds all the same.
 func TestErasureBeforeRest(t *testing.T) {
-	disk := vfs.NewMem()
-	w := roomy(t, vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpRemove {
+	disk := simfs.NewMem()
+	w := roomy(t, simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpRemove {
 			if content, _ := vfs.ReadFile(disk, c.Name, 64<<20); bytes.Contains(content, []byte(secret)) {
 				t.Errorf("%s is removed with the message in it", c.Name)
 			}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), 1<<30)
 	st := w.newStream(t, store.Limits{})
 	seq, err := st.Messages.Append(&store.Message{Time: w.now, Subject: []byte("x"), Payload: []byte(secret)})

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // A shard without work wakes up less often, and again every second when there is work.
 func TestRest(t *testing.T) {
-	e, _, err := Open(vfs.NewMem(), Options{Workers: 1, ScrubRate: -1})
+	e, _, err := Open(simfs.NewMem(), Options{Workers: 1, ScrubRate: -1})
 	must(t, err)
 	s, now := e.shards[0], int64(1e18)
 	steps := func(d time.Duration, work func()) (n int) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -18,7 +19,7 @@ import (
 // smallDisk is a disk that can get full: nothing is written then but to the files of the
 // log, which have their room.
 type smallDisk struct {
-	*vfs.Faulty
+	*simfs.Faulty
 	full    bool
 	spared  bool // the room of the spare file can be used
 	refused int
@@ -26,16 +27,16 @@ type smallDisk struct {
 
 func newSmallDisk(below vfs.FS) *smallDisk {
 	d := &smallDisk{}
-	d.Faulty = vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
-		grows := c.Op == vfs.OpAllocate || (c.Op == vfs.OpWrite && path.Dir(c.Name) != logDir)
-		if d.full && c.Op == vfs.OpTruncate && c.Name == spareName {
+	d.Faulty = simfs.NewFaulty(below, func(c simfs.Call) simfs.Fault {
+		grows := c.Op == simfs.OpAllocate || (c.Op == simfs.OpWrite && path.Dir(c.Name) != logDir)
+		if d.full && c.Op == simfs.OpTruncate && c.Name == spareName {
 			d.spared = true
 		}
 		if !d.full || !grows || d.spared {
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}
 		d.refused++
-		return vfs.Fault{Err: syscall.ENOSPC, Short: c.Len / 2}
+		return simfs.Fault{Err: syscall.ENOSPC, Short: c.Len / 2}
 	})
 	return d
 }
@@ -53,7 +54,7 @@ func (d *smallDisk) Space() (vfs.Space, error) {
 func TestDiskFullForAWhile(t *testing.T) {
 	refused := 0
 	seeds.Each(t, max(3, seeds.Count[uint64](6, 24)/stride), func(t *testing.T, seed uint64) {
-		w, mem := newSim(seed), vfs.NewMem()
+		w, mem := newSim(seed), simfs.NewMem()
 		disk := newSmallDisk(mem)
 		r := rand.New(rand.NewPCG(seed, 31))
 		_, err := w.open(disk)
@@ -74,7 +75,7 @@ func TestDiskFullForAWhile(t *testing.T) {
 		}
 		want := w.want()
 		refused += disk.refused
-		crashed := mem.Crash(r, vfs.CrashOptions{})
+		crashed := mem.Crash(r, simfs.CrashOptions{})
 		report, err := w.open(crashed)
 		must(t, err)
 		if len(report.Stores)+len(report.Broken)+len(report.Log.Damages) > 0 {
@@ -93,7 +94,7 @@ func TestDiskFullForAWhile(t *testing.T) {
 // While the disk is full, deletions and acks get durable; afterwards checkpoints are made
 // without being asked for.
 func TestFullDiskTakesAcks(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	w := newSim(1)
 	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
 	disk := newSmallDisk(mem)
@@ -138,7 +139,7 @@ func TestFullDiskTakesAcks(t *testing.T) {
 func TestFullDiskEndsTheRest(t *testing.T) {
 	w := newSim(1)
 	w.options.Shards, w.options.ScrubRate = 1, -1
-	_, err := w.open(newSmallDisk(vfs.NewMem()))
+	_, err := w.open(newSmallDisk(simfs.NewMem()))
 	must(t, err)
 	s := w.e.shards[0]
 	s.app = quiet{}
@@ -168,7 +169,7 @@ func TestFullDiskEndsTheRest(t *testing.T) {
 func TestCloseBesideAFailedShardAndAFullLog(t *testing.T) {
 	w := newSim(1)
 	w.options.Shards = 2
-	_, err := w.open(vfs.NewMem())
+	_, err := w.open(simfs.NewMem())
 	must(t, err)
 	s := w.e.shards[1]
 	s.app, w.e.shards[0].app = nil, nil
@@ -187,7 +188,7 @@ func TestCloseBesideAFailedShardAndAFullLog(t *testing.T) {
 // When something else has filled the disk, the spare file makes room for the checkpoint that
 // a deletion needs. It is made again when there is room.
 func TestSpareFile(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	w := newSim(1)
 	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
 	w.options.SpareBytes = 1 << 20
@@ -222,13 +223,13 @@ func TestSpareFile(t *testing.T) {
 
 // After a power cut, another program could take the space of a spare file that was not synced.
 func TestSpareFileSurvivesAPowerCut(t *testing.T) {
-	must(t, spareScenario(func(vfs.Call) bool { return false }))
+	must(t, spareScenario(func(simfs.Call) bool { return false }))
 }
 
 // spareScenario cuts the power after each of two starts. skip names the syncs that have no effect.
-func spareScenario(skip func(vfs.Call) bool) error {
-	mem := vfs.NewMem()
-	disk := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+func spareScenario(skip func(simfs.Call) bool) error {
+	mem := simfs.NewMem()
+	disk := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	w := newSim(1)
 	w.options.SpareBytes = 1 << 20
 	for _, start := range []string{"first", "second"} {
@@ -236,7 +237,7 @@ func spareScenario(skip func(vfs.Call) bool) error {
 			return err
 		}
 		err := w.pass(2e9)
-		left := mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		left := mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 		if err = errors.Join(err, w.e.Close()); err != nil {
 			return err
 		}
@@ -257,15 +258,15 @@ func keysOf(m map[string]string) (names []string) {
 // On a file system with copy-on-write, even a write into a prepared segment can find no space.
 // The log then waits for the room of the spare file instead of stopping.
 func TestLogWriteWithoutSpace(t *testing.T) {
-	mem, full := vfs.NewMem(), false
+	mem, full := simfs.NewMem(), false
 	w := roomy(t, mem, 1<<30)
 	must(t, w.e.Close())
 	w.options.SpareBytes, w.options.Log.SyncInterval, w.options.Log.StagingBytes = 1<<20, time.Minute, -1 // its writes have no sync
-	_, err := w.open(vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
-		if full = full && (c.Op != vfs.OpTruncate || c.Name != spareName); full && (c.Op == vfs.OpWrite || c.Op == vfs.OpAllocate) {
-			return vfs.Fault{Err: syscall.ENOSPC}
+	_, err := w.open(simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
+		if full = full && (c.Op != simfs.OpTruncate || c.Name != spareName); full && (c.Op == simfs.OpWrite || c.Op == simfs.OpAllocate) {
+			return simfs.Fault{Err: syscall.ENOSPC}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	must(t, err)
 	s := w.e.shards[0]

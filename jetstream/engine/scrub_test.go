@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -72,7 +73,7 @@ func (w *sim) pass(d time.Duration) error {
 // fenced; a restart knows.
 func TestScrub(t *testing.T) {
 	var told []Damage
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, st, c := scrubbing(t, disk, 600, &told)
 	messages, consumers := path.Join(streamDir(st.id), messagesDir), path.Join(streamDir(st.id), consumersDir)
 	must(t, w.pass(3*time.Minute))
@@ -130,11 +131,11 @@ func TestScrubRate(t *testing.T) {
 	var told []Damage
 	read := map[string]int64{}
 	counting := false
-	fsys := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if counting && c.Op == vfs.OpRead && strings.HasSuffix(c.Name, ".blk") {
+	fsys := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if counting && c.Op == simfs.OpRead && strings.HasSuffix(c.Name, ".blk") {
 			read[c.Name] += c.Len
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	w, st, _ := scrubbing(t, fsys, 600, &told)
 	counting = true
@@ -164,7 +165,7 @@ func TestScrubRate(t *testing.T) {
 // scrubber over and over.
 func TestScrubSleeps(t *testing.T) {
 	var told []Damage
-	w, _, _ := scrubbing(t, vfs.NewMem(), 100, &told)
+	w, _, _ := scrubbing(t, simfs.NewMem(), 100, &told)
 	s := w.e.shards[0]
 	due := func() {
 		t.Helper()
@@ -192,7 +193,7 @@ func TestScrubSleeps(t *testing.T) {
 func TestScrubLog(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		var told []Damage
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		w, victim, other := pairOf(t, disk, 3)
 		must(t, w.e.Close())
 		w.options.ScrubRest, w.options.ScrubRate = time.Minute, 64<<10
@@ -248,7 +249,7 @@ func TestScrubLog(t *testing.T) {
 			t.Errorf("stopped %v: quarantine %v, %v", stopped, kept, err)
 		}
 		fill(t, w, other, 5)
-		report, err := w.open(disk.Crash(w.r, vfs.CrashOptions{}))
+		report, err := w.open(disk.Crash(w.r, simfs.CrashOptions{}))
 		must(t, err)
 		if len(report.Broken)+len(report.Log.Damages) > 0 {
 			t.Fatalf("stopped %v: %+v, %+v", stopped, report, report.Log)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store"
 )
@@ -51,16 +52,16 @@ func (w *sim) filedStream(t *testing.T, limits store.Limits) *StreamAsset {
 
 func TestFloodIsWrittenOnce(t *testing.T) {
 	var written, syncs int64
-	disk := vfs.NewMem()
-	w := roomy(t, vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	disk := simfs.NewMem()
+	w := roomy(t, simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		switch {
 		case !strings.HasSuffix(c.Name, ".blk"):
-		case c.Op == vfs.OpWrite:
+		case c.Op == simfs.OpWrite:
 			written += c.Len
-		case c.Op == vfs.OpSyncData:
+		case c.Op == simfs.OpSyncData:
 			syncs++
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), 1<<30)
 	st := w.filedStream(t, store.Limits{})
 	const turns, each = 6, 100
@@ -79,16 +80,16 @@ func TestFloodIsWrittenOnce(t *testing.T) {
 	if syncs > 0 {
 		t.Errorf("awaited messages have caused %d syncs of blocks", syncs)
 	}
-	checkFlood(t, disk.Crash(w.r, vfs.CrashOptions{}), turns*each+10)
+	checkFlood(t, disk.Crash(w.r, simfs.CrashOptions{}), turns*each+10)
 }
 
 func TestFloodWaitsForAFullDisk(t *testing.T) {
-	disk, full := vfs.NewMem(), false
-	w := roomy(t, vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		if full && c.Op == vfs.OpWrite && strings.HasSuffix(c.Name, ".blk") {
-			return vfs.Fault{Err: syscall.ENOSPC}
+	disk, full := simfs.NewMem(), false
+	w := roomy(t, simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		if full && c.Op == simfs.OpWrite && strings.HasSuffix(c.Name, ".blk") {
+			return simfs.Fault{Err: syscall.ENOSPC}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), 1<<30)
 	st := w.filedStream(t, store.Limits{})
 	s := st.shard
@@ -100,29 +101,29 @@ func TestFloodWaitsForAFullDisk(t *testing.T) {
 	full = false
 	w.now += int64(5 * time.Second)
 	must(t, w.pass(5*time.Second))
-	checkFlood(t, disk.Crash(w.r, vfs.CrashOptions{}), 60)
+	checkFlood(t, disk.Crash(w.r, simfs.CrashOptions{}), 60)
 }
 
 // Power cuts follow each other while shared chunks mix with other messages, erasures, truncations and checkpoints.
 func TestCrashesDuringFloods(t *testing.T) {
 	seeds.Each(t, max(2, 6/stride), func(t *testing.T, seed uint64) {
-		w, disk := newSim(6*seed+1), vfs.NewMem()
+		w, disk := newSim(6*seed+1), simfs.NewMem()
 		w.options.Shards, w.stream.DirectBytes = 1, 900
 		w.stream.Options.ChunkBytes, w.stream.Options.BlockBytes = 2<<10, 12<<10
 		var want [][]moment
 		shared := 0
 		for round := range 8 {
-			var crashed *vfs.Mem
+			var crashed *simfs.Mem
 			left := -1 // changing calls until the crash
-			report, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+			report, err := w.open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 				if !c.Op.Changes() {
-					return vfs.Fault{}
+					return simfs.Fault{}
 				}
 				left--
 				if left == 0 {
-					want, crashed = w.want(), disk.Clone().Crash(w.r, vfs.CrashOptions{Survive: 0.8})
+					want, crashed = w.want(), disk.Clone().Crash(w.r, simfs.CrashOptions{Survive: 0.8})
 				}
-				return vfs.Fault{}
+				return simfs.Fault{}
 			}))
 			must(t, err)
 			if err := cmp.Or(clean(report), w.same(want)); err != nil {
@@ -177,18 +178,18 @@ var saveShared = flag.Bool("save-shared", false, "write testdata/shared.zip; nev
 func TestSavedDirectoryWithSharedChunks(t *testing.T) {
 	const name, messages = "testdata/shared.zip", 50
 	if *saveShared {
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		w := roomy(t, disk, 1<<30)
 		w.flood(t, w.filedStream(t, store.Limits{}), messages)
 		must(t, w.settle())
-		pack(t, name, contents(t, disk.Crash(w.r, vfs.CrashOptions{}), "."))
+		pack(t, name, contents(t, disk.Crash(w.r, simfs.CrashOptions{}), "."))
 	}
 	checkFlood(t, unpack(t, name, "."), messages)
 }
 
 // The memory of a flood is reused as soon as it is on disk. Messages that were read before that, even from an open chunk, stay intact.
 func TestFloodIsReadBeforeItIsWritten(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w := roomy(t, disk, 1<<30)
 	st := w.filedStream(t, store.Limits{})
 	var read []store.Message
@@ -213,5 +214,5 @@ func TestFloodIsReadBeforeItIsWritten(t *testing.T) {
 		}
 	}
 	_, last := st.Messages.Bounds()
-	checkFlood(t, disk.Crash(w.r, vfs.CrashOptions{}), last)
+	checkFlood(t, disk.Crash(w.r, simfs.CrashOptions{}), last)
 }

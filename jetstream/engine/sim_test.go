@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -454,7 +455,7 @@ func (w *sim) want() [][]moment {
 
 // verify opens a disk and tells whether it holds one of the states that are
 // allowed, and still does after checkpoints and another crash.
-func (w *sim) verify(disk *vfs.Mem, r *rand.Rand) error {
+func (w *sim) verify(disk *simfs.Mem, r *rand.Rand) error {
 	want, doubt, durable := w.want(), w.doubt, w.durableStreams()
 	shards := w.options.Shards
 	for round := range 2 {
@@ -485,7 +486,7 @@ func (w *sim) verify(disk *vfs.Mem, r *rand.Rand) error {
 			want[i] = want[i][len(want[i])-1:]
 		}
 		doubt = nil
-		disk = disk.Crash(r, vfs.CrashOptions{})
+		disk = disk.Crash(r, simfs.CrashOptions{})
 		w.options.Shards = shards
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store"
 )
 
@@ -15,13 +15,13 @@ import (
 func TestSlowDisk(t *testing.T) {
 	var stuck atomic.Pointer[string]
 	release, waiting := make(chan struct{}), make(chan string, 100)
-	disk := vfs.NewMem()
-	e, _, err := Open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		if where := stuck.Load(); where != nil && strings.HasPrefix(c.Name, *where) && c.Op.Changes() && c.Op != vfs.OpOpen {
+	disk := simfs.NewMem()
+	e, _, err := Open(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		if where := stuck.Load(); where != nil && strings.HasPrefix(c.Name, *where) && c.Op.Changes() && c.Op != simfs.OpOpen {
 			waiting <- c.Name
 			<-release
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), Options{Workers: 4, ScrubRate: -1})
 	must(t, err)
 	var app *marks

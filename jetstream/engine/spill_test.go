@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -90,7 +91,7 @@ func intact(s *Shard, id ID, n uint64) error {
 
 // hide takes the states of a stream away and returns a function that brings them
 // back.
-func hide(t *testing.T, disk *vfs.Mem, id ID) (restore func(*vfs.Mem)) {
+func hide(t *testing.T, disk *simfs.Mem, id ID) (restore func(*simfs.Mem)) {
 	was := map[string][]byte{}
 	for _, base := range []string{"state.a", "state.b"} {
 		name := path.Join(streamDir(id), messagesDir, base)
@@ -99,7 +100,7 @@ func hide(t *testing.T, disk *vfs.Mem, id ID) (restore func(*vfs.Mem)) {
 		was[name] = content
 		must(t, disk.Corrupt(name, func(b []byte) []byte { clear(b); return b }))
 	}
-	return func(disk *vfs.Mem) {
+	return func(disk *simfs.Mem) {
 		for name, content := range was {
 			must(t, disk.Corrupt(name, func([]byte) []byte { return content }))
 		}
@@ -110,10 +111,10 @@ func hide(t *testing.T, disk *vfs.Mem, id ID) (restore func(*vfs.Mem)) {
 // after any number of starts, it is what it was.
 func TestBrokenStreamLeavesLog(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		w, victim, _ := pairOf(t, disk, seed)
 		id := victim.id
-		disk = disk.Crash(w.r, vfs.CrashOptions{})
+		disk = disk.Crash(w.r, simfs.CrashOptions{})
 		restore := hide(t, disk, id)
 		for round := range 3 {
 			report, err := w.open(disk)
@@ -130,7 +131,7 @@ func TestBrokenStreamLeavesLog(t *testing.T) {
 			if round == 1 {
 				must(t, w.e.Close())
 			}
-			disk = disk.Crash(w.r, vfs.CrashOptions{})
+			disk = disk.Crash(w.r, simfs.CrashOptions{})
 		}
 		restore(disk)
 		for round := range 2 {
@@ -144,36 +145,36 @@ func TestBrokenStreamLeavesLog(t *testing.T) {
 			if _, err := disk.Stat(tailFile(id, 0)); err == nil {
 				t.Errorf("round %d: the tail is still there after a checkpoint", round)
 			}
-			disk = disk.Crash(w.r, vfs.CrashOptions{})
+			disk = disk.Crash(w.r, simfs.CrashOptions{})
 		}
 	}
 }
 
 // A crash anywhere while records are set aside loses none of them.
 func TestSpillCrash(t *testing.T) {
-	must(t, tailScenario(t, func(vfs.Call) bool { return false }))
+	must(t, tailScenario(t, func(simfs.Call) bool { return false }))
 }
 
 // tailScenario sets the records of a broken stream aside, uses the log on, crashes
 // anywhere, and brings the stream back.
-func tailScenario(t *testing.T, skip func(vfs.Call) bool) error {
-	disk := vfs.NewMem()
+func tailScenario(t *testing.T, skip func(simfs.Call) bool) error {
+	disk := simfs.NewMem()
 	w, victim, _ := pairOf(t, disk, 1)
 	id := victim.id
-	disk = disk.Crash(w.r, vfs.CrashOptions{})
+	disk = disk.Crash(w.r, simfs.CrashOptions{})
 	restore := hide(t, disk, id)
 	for n := int64(1); ; n++ {
-		before, crashed, opening := disk.Clone(), (*vfs.Mem)(nil), true
+		before, crashed, opening := disk.Clone(), (*simfs.Mem)(nil), true
 		r := rand.New(rand.NewPCG(1, uint64(n)))
-		_, err := w.open(vfs.NewFaulty(before, func(c vfs.Call) vfs.Fault {
+		_, err := w.open(simfs.NewFaulty(before, func(c simfs.Call) simfs.Fault {
 			if opening && crashed == nil && c.Number >= n && c.Op.Changes() {
 				n = c.Number
-				return vfs.Fault{Crash: true, After: func() error {
-					crashed = before.Crash(r, vfs.CrashOptions{Survive: 0.5})
+				return simfs.Fault{Crash: true, After: func() error {
+					crashed = before.Crash(r, simfs.CrashOptions{Survive: 0.5})
 					return vfs.ErrCrashed
 				}}
 			}
-			return vfs.Fault{Skip: c.Op.Syncs() && skip(c)}
+			return simfs.Fault{Skip: c.Op.Syncs() && skip(c)}
 		}))
 		last := crashed == nil
 		opening = false
@@ -182,13 +183,13 @@ func tailScenario(t *testing.T, skip func(vfs.Call) bool) error {
 				return err
 			}
 			fill(t, w, w.e.shards[0].list[0], 300) // its segments are used again
-			crashed = before.Crash(r, vfs.CrashOptions{})
+			crashed = before.Crash(r, simfs.CrashOptions{})
 		} else {
 			if _, err := w.open(crashed); err != nil { // it is broken still
 				return fmt.Errorf("crash at call %d: %w", n, err)
 			}
 			fill(t, w, w.e.shards[0].list[0], 300)
-			crashed = crashed.Crash(r, vfs.CrashOptions{})
+			crashed = crashed.Crash(r, simfs.CrashOptions{})
 		}
 		restore(crashed)
 		if _, err := w.open(crashed); err != nil {
@@ -206,19 +207,19 @@ func tailScenario(t *testing.T, skip func(vfs.Call) bool) error {
 // A tail that is damaged anywhere is told, and the stream stays closed: it is not
 // opened with less.
 func TestTailFlipped(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, victim, _ := pairOf(t, disk, 1)
 	id := victim.id
-	disk = disk.Crash(w.r, vfs.CrashOptions{})
+	disk = disk.Crash(w.r, simfs.CrashOptions{})
 	restore := hide(t, disk, id)
 	_, err := w.open(disk)
 	must(t, err)
 	fill(t, w, w.e.shards[0].list[0], 300)
-	disk = disk.Crash(w.r, vfs.CrashOptions{})
+	disk = disk.Crash(w.r, simfs.CrashOptions{})
 	restore(disk)
 	e, err := disk.Stat(tailFile(id, 0))
 	must(t, err)
-	check := func(broken *vfs.Mem, what string) {
+	check := func(broken *simfs.Mem, what string) {
 		report, err := w.open(broken)
 		must(t, err)
 		if intact(w.e.shards[0], id, 40) == nil {
@@ -244,7 +245,7 @@ func TestTailFlipped(t *testing.T) {
 // A damaged range that begins before the end of a tail and ends behind it takes
 // records that the tail does not have.
 func TestTailHasDamage(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	for _, items := range [][]tailItem{{{position: 9, data: []byte("a")}}, {{position: 5, damageTo: 8}, {position: 5, damageTo: 20}}, {{position: 5, damageTo: 20}}} {
 		w, err := newTail(disk, "t", 7, 20)
 		must(t, err)
@@ -266,12 +267,12 @@ func TestTailHasDamage(t *testing.T) {
 // of it is there at the next start.
 func TestStoppedStreamLeavesLog(t *testing.T) {
 	failing := ""
-	below := vfs.NewMem()
-	fsys := vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
-		if failing != "" && strings.HasPrefix(c.Name, failing) && c.Op == vfs.OpWrite {
-			return vfs.Fault{Err: syscall.EIO}
+	below := simfs.NewMem()
+	fsys := simfs.NewFaulty(below, func(c simfs.Call) simfs.Fault {
+		if failing != "" && strings.HasPrefix(c.Name, failing) && c.Op == simfs.OpWrite {
+			return simfs.Fault{Err: syscall.EIO}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	w, victim, other := pairOf(t, fsys, 2)
 	id := victim.id
@@ -291,7 +292,7 @@ func TestStoppedStreamLeavesLog(t *testing.T) {
 		t.Fatalf("the log is held: %+v", st)
 	}
 	failing = ""
-	disk := below.Crash(w.r, vfs.CrashOptions{})
+	disk := below.Crash(w.r, simfs.CrashOptions{})
 	report, err := w.open(disk)
 	must(t, err)
 	if len(report.Broken) > 0 {
@@ -303,7 +304,7 @@ func TestStoppedStreamLeavesLog(t *testing.T) {
 // A stream may stop when the log has asked for its checkpoint, or while its records
 // are being set aside: the log, which asks once, need not ask again.
 func TestStopsWhenAsked(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, victim, _ := pairOf(t, disk, 2)
 	must(t, w.e.Close())
 	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 1<<20, 4<<20 // it does not ask by itself
@@ -334,10 +335,10 @@ func TestStopsWhenAsked(t *testing.T) {
 
 // Records of an owner that nobody knows are set aside and told.
 func TestUnknownOwner(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, victim, _ := pairOf(t, disk, 3)
 	id := victim.id
-	disk = disk.Crash(w.r, vfs.CrashOptions{})
+	disk = disk.Crash(w.r, simfs.CrashOptions{})
 	log, _, err := commitlog.Open(disk, logDir, w.options.Log, commitlog.Replay{})
 	must(t, err)
 	writer := log.NewWriter(nil)
@@ -380,15 +381,15 @@ func TestUnknownOwner(t *testing.T) {
 // Without its key a stream is left alone, and its log records too; with the key it
 // is all there.
 func TestKeyComesBack(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	w, victim, _ := pairOf(t, disk, 4)
 	id := victim.id
 	for seed := uint64(5); len(w.options.Keys) == 0; seed++ {
-		disk = vfs.NewMem()
+		disk = simfs.NewMem()
 		w, victim, _ = pairOf(t, disk, seed)
 		id = victim.id
 	}
-	disk = disk.Crash(w.r, vfs.CrashOptions{})
+	disk = disk.Crash(w.r, simfs.CrashOptions{})
 	right := w.options.Stream
 	w.options.Stream = func(x ID, meta []byte) StreamOptions {
 		o := right(x, meta)
@@ -415,7 +416,7 @@ func TestKeyComesBack(t *testing.T) {
 func TestCheckpointBesideAnEmptyLog(t *testing.T) {
 	w := newSim(1)
 	w.options.Shards = 1
-	_, err := w.open(vfs.NewMem())
+	_, err := w.open(simfs.NewMem())
 	must(t, err)
 	s := w.e.shards[0]
 	var st *StreamAsset

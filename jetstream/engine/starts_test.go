@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // badDisk is a file system whose syncs fail from some moment on until it is good again.
@@ -20,12 +20,12 @@ type badDisk struct {
 	hits  int
 }
 
-func (b *badDisk) hook(c vfs.Call) vfs.Fault {
+func (b *badDisk) hook(c simfs.Call) simfs.Fault {
 	if !c.Op.Syncs() {
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}
 	name := c.Name
-	if c.Op == vfs.OpSyncDir {
+	if c.Op == simfs.OpSyncDir {
 		name += "/"
 	}
 	hit := strings.Contains(name, b.match)
@@ -38,9 +38,9 @@ func (b *badDisk) hook(c vfs.Call) vfs.Fault {
 	}
 	if b.bad {
 		b.hits++
-		return vfs.Fault{Err: syscall.EIO}
+		return simfs.Fault{Err: syscall.EIO}
 	}
-	return vfs.Fault{}
+	return simfs.Fault{}
 }
 
 // A disk stops to sync in the middle of the work. The server is started several times
@@ -63,11 +63,11 @@ func TestBadStarts(t *testing.T) {
 }
 
 func badStarts(seed uint64, place string, hits map[string]int) error {
-	w, disk, bad := newSim(seed), vfs.NewMem(), &badDisk{match: place}
+	w, disk, bad := newSim(seed), simfs.NewMem(), &badDisk{match: place}
 	r := rand.New(rand.NewPCG(seed, 21))
 	w.options.Log.SyncInterval = 0
 	open := func() error {
-		_, err := w.open(vfs.NewFaulty(disk, bad.hook))
+		_, err := w.open(simfs.NewFaulty(disk, bad.hook))
 		return err
 	}
 	if err := open(); err != nil {
@@ -122,7 +122,7 @@ func badStarts(seed uint64, place string, hits map[string]int) error {
 			}
 		}
 		want = w.want()
-		disk = disk.Crash(r, vfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
+		disk = disk.Crash(r, simfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
 		report, err := w.open(disk)
 		if err == nil {
 			err = clean(report)
@@ -158,24 +158,24 @@ func clean(r *Report) error {
 // it or a folder above it. The server works on and is started again: none of the records is
 // lost, although the other streams use the log.
 func TestBadStartsWithTail(t *testing.T) {
-	whole := vfs.NewMem()
+	whole := simfs.NewMem()
 	w, victim, _ := pairOf(t, whole, 1)
 	id := victim.id
 	w.options.Log.LiveBytesMax = 8 << 20 // it has to keep the records meanwhile
-	whole = whole.Crash(w.r, vfs.CrashOptions{})
+	whole = whole.Crash(w.r, simfs.CrashOptions{})
 	restore := hide(t, whole, id)
 	for _, refused := range []string{tailFile(id, 0) + ".new", streamDir(id), "streams"} {
 		hits := 0
-		hook := func(c vfs.Call) vfs.Fault {
+		hook := func(c simfs.Call) simfs.Fault {
 			if !c.Op.Syncs() || c.Name != refused {
-				return vfs.Fault{}
+				return simfs.Fault{}
 			}
 			hits++
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		}
 		disk := whole.Clone()
 		for range 3 {
-			if _, err := w.open(vfs.NewFaulty(disk, hook)); err == nil {
+			if _, err := w.open(simfs.NewFaulty(disk, hook)); err == nil {
 				fill(t, w, w.e.shards[0].list[0], 100)
 			}
 			disk = disk.Clone()
@@ -183,7 +183,7 @@ func TestBadStartsWithTail(t *testing.T) {
 		if hits == 0 {
 			t.Errorf("no sync of %s", refused)
 		}
-		disk = disk.Crash(w.r, vfs.CrashOptions{})
+		disk = disk.Crash(w.r, simfs.CrashOptions{})
 		restore(disk)
 		_, err := w.open(disk)
 		must(t, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/engine"
@@ -60,8 +61,8 @@ func (a application) Failed(*engine.StreamAsset, *engine.ConsumerAsset, error) {
 
 // directory is what an engine made: as it is while it runs, with everything
 // durable, and closed.
-func directory(t testing.TB, keys []store.Key) (running, closed *vfs.Mem) {
-	disk := vfs.NewMem()
+func directory(t testing.TB, keys []store.Key) (running, closed *simfs.Mem) {
+	disk := simfs.NewMem()
 	o := options(keys)
 	e, _, err := engine.Open(disk, o)
 	must(t, err)
@@ -130,7 +131,7 @@ func message(stream, k int) store.Message {
 }
 
 // reading is a file system that opens files to read and does nothing else.
-type reading struct{ *vfs.Mem }
+type reading struct{ *simfs.Mem }
 
 var errWrites = errors.New("it writes")
 
@@ -145,7 +146,7 @@ func (r reading) Rename(string, string) error { return errWrites }
 func (r reading) MkdirAll(string) error       { return errWrites }
 func (r reading) SyncDir(string) error        { return errWrites }
 
-func check(t testing.TB, disk *vfs.Mem, o Options) *Report {
+func check(t testing.TB, disk *simfs.Mem, o Options) *Report {
 	t.Helper()
 	d, err := Open(reading{disk})
 	must(t, err)
@@ -158,7 +159,7 @@ func check(t testing.TB, disk *vfs.Mem, o Options) *Report {
 func TestSound(t *testing.T) {
 	for _, keys := range [][]store.Key{nil, {store.DeriveKey(store.ChaCha, "a", "b", "c")}} {
 		running, closed := directory(t, keys)
-		for name, disk := range map[string]*vfs.Mem{"running": running, "closed": closed} {
+		for name, disk := range map[string]*simfs.Mem{"running": running, "closed": closed} {
 			r := check(t, disk, Options{Keys: keys})
 			if !r.Sound || r.Severity() > store.Note || len(r.Streams) != streams || len(r.Consumers) > 1 || len(r.Logs) != 1 ||
 				r.Catalog == nil || r.Opened == nil || r.Opened.Error != "" {
@@ -202,7 +203,7 @@ func TestLocked(t *testing.T) {
 }
 
 // files lists all files below a folder.
-func files(t testing.TB, disk *vfs.Mem, dir string) (all []string) {
+func files(t testing.TB, disk *simfs.Mem, dir string) (all []string) {
 	entries, err := disk.List(dir)
 	must(t, err)
 	for _, e := range entries {
@@ -216,7 +217,7 @@ func files(t testing.TB, disk *vfs.Mem, dir string) (all []string) {
 }
 
 // readable opens what is left and tells whether every message is what it was.
-func readable(t testing.TB, disk *vfs.Mem, keys []store.Key) error {
+func readable(t testing.TB, disk *simfs.Mem, keys []store.Key) error {
 	e, report, err := engine.Open(disk, options(keys))
 	if err != nil {
 		return err
@@ -253,7 +254,7 @@ func TestDamage(t *testing.T) {
 	must(t, readable(t, running.Clone(), nil))
 	random := seeds.Rand(t, 1)
 	seen := map[store.Severity]int{}
-	for _, disk := range []*vfs.Mem{running, closed} {
+	for _, disk := range []*simfs.Mem{running, closed} {
 		all := files(t, disk, ".")
 		last := ""
 		for _, s := range check(t, disk, Options{}).Logs[0].Segments {
@@ -261,7 +262,7 @@ func TestDamage(t *testing.T) {
 				last = path.Join("log", s.File)
 			}
 		}
-		judge := func(t *testing.T, broken *vfs.Mem, name, what string) store.Severity {
+		judge := func(t *testing.T, broken *simfs.Mem, name, what string) store.Severity {
 			r := check(t, broken, Options{})
 			if disk == running && name == last {
 				return r.Severity() // the last batch of a log that is not settled: see package commitlog, Failure
@@ -282,7 +283,7 @@ func TestDamage(t *testing.T) {
 		for _, name := range all {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				damageEveryByte(t, disk, name, func(broken *vfs.Mem, what string) { judge(t, broken, name, what) })
+				damageEveryByte(t, disk, name, func(broken *simfs.Mem, what string) { judge(t, broken, name, what) })
 			})
 		}
 	}
@@ -292,7 +293,7 @@ func TestDamage(t *testing.T) {
 }
 
 // damageEveryByte calls judge with each byte of a file flipped, and with the file cut at each length.
-func damageEveryByte(t *testing.T, disk *vfs.Mem, name string, judge func(broken *vfs.Mem, what string)) {
+func damageEveryByte(t *testing.T, disk *simfs.Mem, name string, judge func(broken *simfs.Mem, what string)) {
 	content, err := vfs.ReadFile(disk, name, 1<<20)
 	must(t, err)
 	used := int64(len(bytes.TrimRight(content, "\x00"))) // behind it all bytes are the same to everybody
@@ -307,7 +308,7 @@ func damageEveryByte(t *testing.T, disk *vfs.Mem, name string, judge func(broken
 	}
 }
 
-func damaged(t testing.TB, disk *vfs.Mem, name string, random *rand.Rand) (*vfs.Mem, string) {
+func damaged(t testing.TB, disk *simfs.Mem, name string, random *rand.Rand) (*simfs.Mem, string) {
 	broken := disk.Clone()
 	e, err := broken.Stat(name)
 	must(t, err)
@@ -390,7 +391,7 @@ func TestLocks(t *testing.T) {
 }
 
 func TestEmpty(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	must(t, vfs.WriteFile(disk, "something", []byte("else")))
 	if _, err := Open(reading{disk}); !errors.Is(err, ErrEmpty) {
 		t.Fatalf("error %v", err)
@@ -477,7 +478,7 @@ func TestTails(t *testing.T) {
 	}
 	must(t, e.Close())
 	tail := stream + "messages.tail"
-	told := func(disk *vfs.Mem, severity store.Severity) bool {
+	told := func(disk *simfs.Mem, severity store.Severity) bool {
 		for _, f := range check(t, disk, Options{}).Findings {
 			if f.File == tail && f.Severity == severity.String() {
 				return true

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/overlay"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )
@@ -21,7 +22,7 @@ type logRecord func(file string, r commitlog.Record) error
 // nil.
 func (l *look) log(dir string, each logRecord) error {
 	l.at = dir
-	over, err := vfs.NewOverlay(l.fs)
+	over, err := overlay.New(l.fs)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/internal/control/bootstrap"
 	"peregrine/jetstream/store"
@@ -19,7 +20,7 @@ func TestMember(t *testing.T) {
 	archive, err := zip.OpenReader("../engine/testdata/v2.zip")
 	must(t, err)
 	defer archive.Close()
-	disk, segment, at := vfs.NewMem(), "", 0
+	disk, segment, at := simfs.NewMem(), "", 0
 	for _, f := range archive.File {
 		data, err := fs.ReadFile(archive, f.Name)
 		must(t, err)

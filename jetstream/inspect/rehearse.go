@@ -7,7 +7,7 @@ import (
 	"path"
 	"slices"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/overlay"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -42,7 +42,7 @@ func (l *look) rehearse() error {
 
 func (l *look) opening() (*Opening, error) {
 	l.at = "opening"
-	over, err := vfs.NewOverlay(l.fs)
+	over, err := overlay.New(l.fs)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (l *look) copies(o *Opening) {
 			slices.ContainsFunc(o.Changes, func(c Change) bool { return c.File == f.File }) {
 			continue
 		}
-		c := Change{Kind: vfs.Written.String(), File: f.File}
+		c := Change{Kind: overlay.Written.String(), File: f.File}
 		if e, err := l.fs.Stat(f.File); err == nil {
 			c.Size = e.Size
 			c.Ranges = [][2]int64{{0, e.Size}}
@@ -160,7 +160,7 @@ func (l *look) named(id engine.ID) string {
 	return l.titled(number(id))
 }
 
-func changeOf(c vfs.Change) Change {
+func changeOf(c overlay.Change) Change {
 	out := Change{Kind: c.Kind.String(), File: c.Name, Size: c.Size}
 	if c.From != c.Name {
 		out.From = c.From

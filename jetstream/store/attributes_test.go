@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store/internal/consumerstate"
 )
 
@@ -15,7 +15,7 @@ import (
 func TestAttributesModel(t *testing.T) {
 	seeds.Each(t, 10, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		disk, log := vfs.NewMem(), &memoryLog{}
+		disk, log := simfs.NewMem(), &memoryLog{}
 		must := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -57,7 +57,7 @@ func TestAttributesModel(t *testing.T) {
 					c.Finish(j)
 				}
 			case 2:
-				disk = disk.Crash(r, vfs.CrashOptions{Survive: 0.5})
+				disk = disk.Crash(r, simfs.CrashOptions{Survive: 0.5})
 				c = open()
 			}
 			must(follower.Replay(c.AppendRecord(nil)))
@@ -82,7 +82,7 @@ func TestAttributesModel(t *testing.T) {
 // Earlier releases read a state that has no attributes any more. They take one with attributes for a later version.
 func TestOnlyAttributesChangeTheFormat(t *testing.T) {
 	for _, value := range [][]byte{{1}, nil} {
-		c := NewConsumer(nil, &Files{FS: vfs.NewMem(), Dir: "."}, "c")
+		c := NewConsumer(nil, &Files{FS: simfs.NewMem(), Dir: "."}, "c")
 		c.SetAttribute("k", []byte{2})
 		c.SetAttribute("k", value)
 		if err := c.Commit(); err != nil {

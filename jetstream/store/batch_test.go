@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // appendBatch stores messages together, and sets their Seq. It skips a sequence for each message
@@ -32,7 +32,7 @@ func appendBatch(s *Messages, list []Message) error {
 // Wherever the log ends, a batch is there as a whole or not at all, and what comes
 // afterwards is replayed as well.
 func TestBatchWhole(t *testing.T) {
-	disk, log := vfs.NewMem(), &memoryLog{}
+	disk, log := simfs.NewMem(), &memoryLog{}
 	o := Options{Log: log, Limits: Limits{MaxMsgs: 5, MaxMsgsPerSubject: 2}}
 	s, _, err := Open(o, Files{FS: disk, Dir: "s"})
 	if err != nil {
@@ -91,7 +91,7 @@ func TestBatchWhole(t *testing.T) {
 
 // A skipped sequence moves the first sequence of an empty stream.
 func TestIncompleteBatchThatBeginsWithASkip(t *testing.T) {
-	disk, log := vfs.NewMem(), &memoryLog{}
+	disk, log := simfs.NewMem(), &memoryLog{}
 	s, _, err := Open(Options{Log: log}, Files{FS: disk, Dir: "s"})
 	if err == nil {
 		err = appendBatch(s, []Message{{}, {Subject: []byte("a")}, {Subject: []byte("b")}})

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -151,7 +152,7 @@ func TestAllocations(t *testing.T) {
 // An idle stream in files, with messages and trimmed, is small.
 func TestIdleMemory(t *testing.T) {
 	const n = 200
-	fsys := vfs.NewMem()
+	fsys := simfs.NewMem()
 	streams := make([]*Messages, n)
 	for i := range streams {
 		s, _, err := Open(Options{}, Files{FS: fsys, Dir: fmt.Sprintf("s%d", i)})

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	full "peregrine/internal/testworld/filled"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 func TestWholeStateSurvivesLogAndFiles(t *testing.T) {
-	log, files := &memoryLog{}, &Files{FS: vfs.NewMem(), Dir: "."}
+	log, files := &memoryLog{}, &Files{FS: simfs.NewMem(), Dir: "."}
 	c, follower, installed := NewConsumer(log, files, "c"), NewMemoryConsumer(nil), NewMemoryConsumer(nil)
 	// Each state must also remove all of the one before.
 	for _, want := range []ConsumerChange{full.Struct[ConsumerChange]("Settled"), full.Struct[ConsumerChange]("Settled", "Attributes"), {}} {

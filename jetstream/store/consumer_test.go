@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store/internal/consumerstate"
 )
 
@@ -15,7 +15,7 @@ import (
 func TestConsumerModel(t *testing.T) {
 	seeds.Each(t, 20, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		disk, log := vfs.NewMem(), &memoryLog{}
+		disk, log := simfs.NewMem(), &memoryLog{}
 		if err := disk.MkdirAll("c"); err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestConsumerModel(t *testing.T) {
 					c.Finish(j)
 				}
 			case 4:
-				disk = disk.Crash(r, vfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
+				disk = disk.Crash(r, simfs.CrashOptions{Survive: float64(r.IntN(3)) / 2})
 				c = open()
 			}
 			got := c.AllPending(nil)
@@ -166,7 +166,7 @@ func (discard) AssertionFailed(error)        {}
 
 // Two copies: a byte flipped in either changes nothing, in both it is seen.
 func TestConsumerCorruption(t *testing.T) {
-	disk, log := vfs.NewMem(), &memoryLog{}
+	disk, log := simfs.NewMem(), &memoryLog{}
 	disk.MkdirAll("c")
 	f := Files{FS: disk, Dir: "c"}
 	c, _, err := OpenConsumer(log, &f, "c1")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -33,7 +34,7 @@ func (w *model) fork() *model {
 }
 
 // run plays until something fails or the end, and returns the first error.
-func (pl *play) run(seed uint64, below *vfs.Mem, hook vfs.Hook) error {
+func (pl *play) run(seed uint64, below *simfs.Mem, hook simfs.Hook) error {
 	r := rand.New(rand.NewPCG(seed, 6))
 	pl.o = randomOptions(r)
 	pl.o.Limits.MaxAge = 0
@@ -46,7 +47,7 @@ func (pl *play) run(seed uint64, below *vfs.Mem, hook vfs.Hook) error {
 		return err
 	}
 	pl.m = newModel(pl.o)
-	pl.w.files.FS = vfs.NewFaulty(below, hook)
+	pl.w.files.FS = simfs.NewFaulty(below, hook)
 	s, _, err := Open(pl.o, pl.w.files)
 	if err != nil {
 		return err
@@ -147,7 +148,7 @@ func isRefusal(err error) bool {
 
 // verify reopens what is on disk and tells where it differs from the model. Work
 // that goes on, a checkpoint and another crash must not change that.
-func (pl *play) verify(disk *vfs.Mem, r *rand.Rand) error {
+func (pl *play) verify(disk *simfs.Mem, r *rand.Rand) error {
 	pl.w.disk, pl.w.job = disk, nil
 	for range 2 {
 		s, report, err := pl.w.open(pl.o)
@@ -173,7 +174,7 @@ func (pl *play) verify(disk *vfs.Mem, r *rand.Rand) error {
 			return s.Stopped()
 		}
 		s.Close()
-		pl.w.disk = pl.w.disk.Crash(r, vfs.CrashOptions{})
+		pl.w.disk = pl.w.disk.Crash(r, simfs.CrashOptions{})
 	}
 	return nil
 }
@@ -197,19 +198,19 @@ func (pl *play) same(s *Messages) error {
 
 // crashEverywhere plays a seed once per call of the file system, crashing there,
 // and returns the first thing that went wrong.
-func crashEverywhere(seed uint64, survive float64, skip func(vfs.Call) bool) error {
+func crashEverywhere(seed uint64, survive float64, skip func(simfs.Call) bool) error {
 	for n := int64(1); ; n++ {
-		pl, disk, crashed, reached := &play{}, vfs.NewMem(), (*vfs.Mem)(nil), false
+		pl, disk, crashed, reached := &play{}, simfs.NewMem(), (*simfs.Mem)(nil), false
 		r := rand.New(rand.NewPCG(seed, uint64(n)))
-		err := pl.run(seed, disk, func(c vfs.Call) vfs.Fault {
+		err := pl.run(seed, disk, func(c simfs.Call) simfs.Fault {
 			if c.Number == n {
 				reached = true
-				return vfs.Fault{Crash: true, After: func() error {
-					crashed = disk.Crash(r, vfs.CrashOptions{Survive: survive})
+				return simfs.Fault{Crash: true, After: func() error {
+					crashed = disk.Crash(r, simfs.CrashOptions{Survive: survive})
 					return vfs.ErrCrashed
 				}}
 			}
-			return vfs.Fault{Skip: skip != nil && c.Op.Syncs() && skip(c)}
+			return simfs.Fault{Skip: skip != nil && c.Op.Syncs() && skip(c)}
 		})
 		if !reached {
 			if err == nil && n < 60 {
@@ -243,19 +244,19 @@ func TestFaultAtEveryCall(t *testing.T) {
 	seeds.Each(t, 2, func(t *testing.T, seed uint64) {
 		for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
 			for n := int64(1); ; n++ {
-				pl, disk, hit := &play{}, vfs.NewMem(), false
+				pl, disk, hit := &play{}, simfs.NewMem(), false
 				r := rand.New(rand.NewPCG(seed, uint64(n)))
-				pl.run(seed, disk, func(c vfs.Call) vfs.Fault {
+				pl.run(seed, disk, func(c simfs.Call) simfs.Fault {
 					if c.Number == n {
 						hit = true
-						return vfs.Fault{Err: fault, Short: c.Len / 2}
+						return simfs.Fault{Err: fault, Short: c.Len / 2}
 					}
-					return vfs.Fault{}
+					return simfs.Fault{}
 				})
 				if !hit {
 					break
 				}
-				if err := pl.verify(disk.Crash(r, vfs.CrashOptions{Survive: 0.5}), r); err != nil {
+				if err := pl.verify(disk.Crash(r, simfs.CrashOptions{Survive: 0.5}), r); err != nil {
 					t.Fatalf("seed %d, %v at call %d: %v", seed, fault, n, err)
 				}
 			}
@@ -266,7 +267,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 // mendScenario opens a stream of which one copy of the state is gone, or beside which
 // lies a file that nobody knows, has it write the next checkpoint, and crashes anywhere:
 // it must open, and the file must be where it was told to be.
-func mendScenario(t *testing.T, lose bool, skip func(vfs.Call) bool) error {
+func mendScenario(t *testing.T, lose bool, skip func(simfs.Call) bool) error {
 	w, o, m := filled(t, 1, nil, false)
 	const unknown = "streams/s/unknown"
 	err := vfs.WriteFile(w.disk, unknown, []byte("evidence"))
@@ -277,17 +278,17 @@ func mendScenario(t *testing.T, lose bool, skip func(vfs.Call) bool) error {
 		return err
 	}
 	for n, last := int64(8), false; !last; n++ {
-		disk, crashed, opened := w.disk.Clone(), (*vfs.Mem)(nil), false
-		random, options := rand.New(rand.NewPCG(1, uint64(n))), vfs.CrashOptions{Survive: float64(n%8) / 8, Sector: 64}
+		disk, crashed, opened := w.disk.Clone(), (*simfs.Mem)(nil), false
+		random, options := rand.New(rand.NewPCG(1, uint64(n))), simfs.CrashOptions{Survive: float64(n%8) / 8, Sector: 64}
 		files := w.files
-		files.FS = vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		files.FS = simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			if c.Number >= n/8 && crashed == nil && c.Op.Changes() {
-				return vfs.Fault{Crash: true, After: func() error {
+				return simfs.Fault{Crash: true, After: func() error {
 					crashed = disk.Crash(random, options)
 					return vfs.ErrCrashed
 				}}
 			}
-			return vfs.Fault{Skip: c.Op.Syncs() && skip(c)}
+			return simfs.Fault{Skip: c.Op.Syncs() && skip(c)}
 		})
 		if s, _, err := Open(o, files); err == nil {
 			opened = true
@@ -316,21 +317,21 @@ func mendScenario(t *testing.T, lose bool, skip func(vfs.Call) bool) error {
 
 // consumerScenario has a consumer write its first checkpoints and crashes anywhere; with
 // lose, a copy of the first one is gone when it is opened again.
-func consumerScenario(lose bool, skip func(vfs.Call) bool) error {
+func consumerScenario(lose bool, skip func(simfs.Call) bool) error {
 	for n, last := int64(8), false; !last; n++ {
-		disk, crashed, log := vfs.NewMem(), (*vfs.Mem)(nil), &memoryLog{}
+		disk, crashed, log := simfs.NewMem(), (*simfs.Mem)(nil), &memoryLog{}
 		if err := errors.Join(disk.MkdirAll("c"), disk.SyncDir(".")); err != nil {
 			return err
 		}
-		random, options := rand.New(rand.NewPCG(1, uint64(n))), vfs.CrashOptions{Survive: float64(n%8) / 8, Sector: 64}
-		f := Files{Dir: "c", FS: vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		random, options := rand.New(rand.NewPCG(1, uint64(n))), simfs.CrashOptions{Survive: float64(n%8) / 8, Sector: 64}
+		f := Files{Dir: "c", FS: simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 			if c.Number >= n/8 && crashed == nil && c.Op.Changes() {
-				return vfs.Fault{Crash: true, After: func() error {
+				return simfs.Fault{Crash: true, After: func() error {
 					crashed = disk.Crash(random, options)
 					return vfs.ErrCrashed
 				}}
 			}
-			return vfs.Fault{Skip: c.Op.Syncs() && skip(c)}
+			return simfs.Fault{Skip: c.Op.Syncs() && skip(c)}
 		})}
 		told := Position{}
 		for round := 1; round <= 3 && crashed == nil; round++ {
@@ -380,11 +381,11 @@ func consumerScenario(lose bool, skip func(vfs.Call) bool) error {
 
 // compactScenario rewrites a block without an erased message and cuts the power in each
 // call of that: the other message is there.
-func compactScenario(skip func(vfs.Call) bool) (failed error) {
-	disk, log, armed := vfs.NewMem(), &memoryLog{}, false
+func compactScenario(skip func(simfs.Call) bool) (failed error) {
+	disk, log, armed := simfs.NewMem(), &memoryLog{}, false
 	f, check := Files{Dir: "s"}, func() error { return nil }
-	f.FS = vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		fault := vfs.Fault{Skip: c.Op.Syncs() && skip(c)}
+	f.FS = simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		fault := simfs.Fault{Skip: c.Op.Syncs() && skip(c)}
 		if armed && failed == nil {
 			fault.Crash, fault.After = true, func() error {
 				failed = check()
@@ -412,7 +413,7 @@ func compactScenario(skip func(vfs.Call) bool) (failed error) {
 	}
 	work()
 	check = func() error {
-		crashed := disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		crashed := disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 		other, _, err := Open(Options{Log: &memoryLog{}}, Files{FS: crashed, Dir: "s"})
 		if err == nil {
 			defer other.Close()
@@ -431,9 +432,9 @@ func compactScenario(skip func(vfs.Call) bool) (failed error) {
 }
 
 // partialScenario saves the progress of a copy, which a power cut must then leave readable.
-func partialScenario(skip func(vfs.Call) bool) error {
-	disk, log := vfs.NewMem(), &memoryLog{}
-	faulty := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+func partialScenario(skip func(simfs.Call) bool) error {
+	disk, log := simfs.NewMem(), &memoryLog{}
+	faulty := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	s, _, err := Open(Options{Log: log}, Files{FS: faulty, Dir: "s"})
 	if err != nil {
 		return err
@@ -446,7 +447,7 @@ func partialScenario(skip func(vfs.Call) bool) error {
 	s.Checkpoints().SavePartial(0, 7)
 	for runJob(s) {
 	}
-	_, _, err = readPartial(Files{FS: disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), Dir: "s"}, Key{}, 0)
+	_, _, err = readPartial(Files{FS: disk.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{}), Dir: "s"}, Key{}, 0)
 	return err
 }
 
@@ -458,8 +459,8 @@ func (*replicaLog) Unreadable(error, bool)    {}
 func (*replicaLog) Repairs() bool             { return false }
 
 // onlyCopyScenario opens a replica whose newest state is only in the page cache. A power cut must not take that state away.
-func onlyCopyScenario(skip func(vfs.Call) bool) error {
-	mem := vfs.NewMem()
+func onlyCopyScenario(skip func(simfs.Call) bool) error {
+	mem := simfs.NewMem()
 	s, _, err := Open(Options{Log: &memoryLog{}}, Files{FS: mem, Dir: "s"})
 	if err != nil {
 		return err
@@ -481,12 +482,12 @@ func onlyCopyScenario(skip func(vfs.Call) bool) error {
 	if err != nil {
 		return err
 	}
-	faulty := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	faulty := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	if s, _, err = Open(Options{Log: &replicaLog{}}, Files{FS: faulty, Dir: "s"}); err != nil {
 		return err
 	}
 	defer s.Close()
-	after := newOnDisk(Options{}, Files{FS: mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), Dir: "s"})
+	after := newOnDisk(Options{}, Files{FS: mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{}), Dir: "s"})
 	if _, _, err = after.readState(); err == nil && after.generation != generation {
 		return fmt.Errorf("generation %d is back", after.generation)
 	}
@@ -495,14 +496,14 @@ func onlyCopyScenario(skip func(vfs.Call) bool) error {
 
 // reopenScenario writes the first checkpoint after an opening, which replaces the files of the state.
 // The log may then forget the message, so a crash must not bring the old files back.
-func reopenScenario(skip func(vfs.Call) bool) error {
-	disk, log := vfs.NewMem(), &memoryLog{}
+func reopenScenario(skip func(simfs.Call) bool) error {
+	disk, log := simfs.NewMem(), &memoryLog{}
 	s, _, err := Open(Options{Log: log}, Files{FS: disk, Dir: "s"})
 	if err != nil {
 		return err
 	}
 	s.Close()
-	faulty := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	faulty := simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	if s, _, err = Open(Options{Log: log}, Files{FS: faulty, Dir: "s"}); err != nil {
 		return err
 	}
@@ -514,7 +515,7 @@ func reopenScenario(skip func(vfs.Call) bool) error {
 	for runJob(s) || s.Checkpoints().Pending() {
 		log.committed = log.End()
 	}
-	crashed := disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+	crashed := disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 	other, _, err := Open(Options{Log: &memoryLog{}}, Files{FS: crashed, Dir: "s"})
 	if err != nil {
 		return err
@@ -526,26 +527,26 @@ func reopenScenario(skip func(vfs.Call) bool) error {
 // Each sync that the engine makes is needed: without it a crash loses something.
 func TestMutants(t *testing.T) {
 	sites := map[string]bool{}
-	note := func(c vfs.Call) bool {
+	note := func(c simfs.Call) bool {
 		sites[c.Site()+" "+c.Op.String()] = true
 		return false
 	}
 	for seed := uint64(1); seed <= 3; seed++ {
-		err := (&play{}).run(seed, vfs.NewMem(), func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && note(c)} })
+		err := (&play{}).run(seed, simfs.NewMem(), func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && note(c)} })
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	scenarios := []func(func(vfs.Call) bool) error{
+	scenarios := []func(func(simfs.Call) bool) error{
 		compactScenario,
 		reopenScenario,
 		partialScenario,
 		onlyCopyScenario,
-		func(skip func(vfs.Call) bool) error { return lossesScenario(t, skip) },
-		func(skip func(vfs.Call) bool) error { return mendScenario(t, false, skip) },
-		func(skip func(vfs.Call) bool) error { return mendScenario(t, true, skip) },
-		func(skip func(vfs.Call) bool) error { return consumerScenario(false, skip) },
-		func(skip func(vfs.Call) bool) error { return consumerScenario(true, skip) },
+		func(skip func(simfs.Call) bool) error { return lossesScenario(t, skip) },
+		func(skip func(simfs.Call) bool) error { return mendScenario(t, false, skip) },
+		func(skip func(simfs.Call) bool) error { return mendScenario(t, true, skip) },
+		func(skip func(simfs.Call) bool) error { return consumerScenario(false, skip) },
+		func(skip func(simfs.Call) bool) error { return consumerScenario(true, skip) },
 	}
 	for _, scenario := range scenarios {
 		if err := scenario(note); err != nil {
@@ -554,21 +555,21 @@ func TestMutants(t *testing.T) {
 	}
 	seeds.CheckSyncs(t, sites, "f.err = f.f") // what the log syncs: package engine
 	// Overwriting erased bytes is for who reads the bare disk, which no file tells.
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	if f, err := disk.Open("x", vfs.Create); err == nil {
 		f.Close()
 	}
-	err := wipe(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	err := wipe(simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		if c.Op.Syncs() {
 			delete(sites, c.Site()+" "+c.Op.String())
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), "x")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, site := range slices.Sorted(maps.Keys(sites)) {
-		found, skip := error(nil), func(c vfs.Call) bool { return c.Site()+" "+c.Op.String() == site }
+		found, skip := error(nil), func(c simfs.Call) bool { return c.Site()+" "+c.Op.String() == site }
 		for _, scenario := range scenarios {
 			if found == nil {
 				found = scenario(skip)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/format"
 )
@@ -41,14 +42,14 @@ func filled(t testing.TB, seed uint64, keys []Key, compress bool) (*world, Optio
 	s.Checkpoints().Request()
 	w.settle(s)
 	s.Close()
-	w.disk = w.disk.Crash(r, vfs.CrashOptions{Survive: 1})
+	w.disk = w.disk.Crash(r, simfs.CrashOptions{Survive: 1})
 	w.files.FS = w.disk
 	return w, o, m
 }
 
 // survey opens what is left of a world: every message is what it was or the store
 // says that it is damaged; nothing is silently missing or other.
-func survey(w *world, disk *vfs.Mem, o Options, m *model) error {
+func survey(w *world, disk *simfs.Mem, o Options, m *model) error {
 	w.files.FS = disk
 	s, report, err := Open(o, w.files)
 	if err != nil {
@@ -86,7 +87,7 @@ func equalMessages(m, other *Message) bool {
 }
 
 // blockPaths are the files of messages on a disk.
-func blockPaths(t testing.TB, disk *vfs.Mem) (names []string) {
+func blockPaths(t testing.TB, disk *simfs.Mem) (names []string) {
 	entries, err := disk.List("streams/s")
 	if err != nil {
 		t.Fatal(err)
@@ -377,22 +378,22 @@ func TestConcurrentReaders(t *testing.T) {
 // A crash anywhere while a file is moved to quarantine leaves it in one of the two
 // places; without one of the syncs it may be lost.
 func TestQuarantineCrash(t *testing.T) {
-	play := func(skip func(vfs.Call) bool) error {
+	play := func(skip func(simfs.Call) bool) error {
 		for n := int64(1); ; n++ {
 			w, o, _ := filled(t, 3, nil, false)
 			if err := vfs.WriteFile(w.disk, "streams/s/note.txt", []byte("keep me")); err != nil {
 				return err
 			}
-			below, crashed := w.disk, (*vfs.Mem)(nil)
-			w.files.FS = vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
+			below, crashed := w.disk, (*simfs.Mem)(nil)
+			w.files.FS = simfs.NewFaulty(below, func(c simfs.Call) simfs.Fault {
 				if crashed == nil && c.Number >= n && c.Op.Changes() {
 					n = c.Number
-					return vfs.Fault{Crash: true, After: func() error {
-						crashed = below.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+					return simfs.Fault{Crash: true, After: func() error {
+						crashed = below.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 						return vfs.ErrCrashed
 					}}
 				}
-				return vfs.Fault{Skip: c.Op.Syncs() && skip(c)}
+				return simfs.Fault{Skip: c.Op.Syncs() && skip(c)}
 			})
 			s, _, err := Open(o, w.files)
 			last := crashed == nil
@@ -401,7 +402,7 @@ func TestQuarantineCrash(t *testing.T) {
 					return err
 				}
 				s.Close()
-				crashed = below.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+				crashed = below.Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 			}
 			found := false
 			for _, name := range []string{"streams/s/note.txt", "streams/s/quarantine/note.txt"} {
@@ -420,7 +421,7 @@ func TestQuarantineCrash(t *testing.T) {
 		}
 	}
 	sites := map[string]bool{}
-	if err := play(func(c vfs.Call) bool {
+	if err := play(func(c simfs.Call) bool {
 		if site := c.Site(); strings.HasPrefix(site, "open.go") {
 			sites[site] = true
 		}
@@ -432,7 +433,7 @@ func TestQuarantineCrash(t *testing.T) {
 		t.Errorf("syncs at %v", sites)
 	}
 	for site := range sites {
-		if play(func(c vfs.Call) bool { return c.Site() == site }) == nil {
+		if play(func(c simfs.Call) bool { return c.Site() == site }) == nil {
 			t.Errorf("nothing fails without the sync at %s", site)
 		}
 	}
@@ -459,7 +460,7 @@ func TestMisplacedBlocks(t *testing.T) {
 	s.Checkpoints().Request()
 	w.settle(s)
 	s.Close()
-	w.disk = w.disk.Crash(p.r, vfs.CrashOptions{})
+	w.disk = w.disk.Crash(p.r, simfs.CrashOptions{})
 	names := append(blockPaths(t, w.disk), "streams/s/state.a", "streams/s/state.b")
 	tried := 0
 	for _, source := range names {
@@ -470,9 +471,9 @@ func TestMisplacedBlocks(t *testing.T) {
 			}
 			for from := int64(0); from < 8*vfs.BlockSize; from += vfs.BlockSize {
 				for to := int64(0); to < e.Size; to += vfs.BlockSize {
-					for _, then := range []*vfs.Mem{w.disk, old} {
+					for _, then := range []*simfs.Mem{w.disk, old} {
 						disk := w.disk.Clone()
-						if disk.CopyBlock(then, vfs.Position{Name: source, Off: from}, vfs.Position{Name: target, Off: to}, vfs.BlockSize) != nil {
+						if disk.CopyBlock(then, simfs.Position{Name: source, Off: from}, simfs.Position{Name: target, Off: to}, vfs.BlockSize) != nil {
 							continue // there is no such block
 						}
 						tried++

@@ -9,13 +9,14 @@ import (
 	"syscall"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/format"
 )
 
 // directStream is a stream whose log puts what is at least 1,000 bytes directly.
-func directStream(t *testing.T) (*Messages, *memoryLog, *vfs.Mem, Options, Files) {
-	disk, log := vfs.NewMem(), &memoryLog{}
+func directStream(t *testing.T) (*Messages, *memoryLog, *simfs.Mem, Options, Files) {
+	disk, log := simfs.NewMem(), &memoryLog{}
 	if err := disk.MkdirAll("streams"); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +86,7 @@ func TestDirect(t *testing.T) {
 			for runJob(s) {
 			}
 		}
-		disk = disk.Crash(rand.New(rand.NewPCG(1, uint64(round))), vfs.CrashOptions{})
+		disk = disk.Crash(rand.New(rand.NewPCG(1, uint64(round))), simfs.CrashOptions{})
 		f.FS = disk
 		var report *Report
 		var err error
@@ -280,12 +281,12 @@ func TestFailedSyncOfABlockFailsItsOtherWriter(t *testing.T) {
 			}
 		}
 		failed := false
-		s.files.FS = vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-			if c.Op != vfs.OpSyncData || failed {
-				return vfs.Fault{}
+		s.files.FS = simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+			if c.Op != simfs.OpSyncData || failed {
+				return simfs.Fault{}
 			}
 			failed = true
-			return vfs.Fault{Err: syscall.EIO}
+			return simfs.Fault{Err: syscall.EIO}
 		})
 		d := log.directs[0]
 		if err := d.Write(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -91,7 +92,7 @@ func TestTruncatedMapping(t *testing.T) {
 // last checkpoint they are all that is read when it is opened again.
 func TestColumnsInParts(t *testing.T) {
 	const checkpoints = 60
-	f := Files{FS: vfs.NewMem(), Dir: "s"}
+	f := Files{FS: simfs.NewMem(), Dir: "s"}
 	s, _, err := Open(Options{}, f)
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +161,7 @@ func TestSavedBlocks(t *testing.T) {
 // A stream whose last block is sealed and on disk, and which gets its first key, takes a
 // message and is rewritten: that comes to an end.
 func TestFirstKeyBehindSealedBlock(t *testing.T) {
-	f := Files{FS: vfs.NewMem(), Dir: "s"}
+	f := Files{FS: simfs.NewMem(), Dir: "s"}
 	s, _, err := Open(Options{}, f)
 	if err != nil {
 		t.Fatal(err)

@@ -4,14 +4,14 @@ import (
 	"bytes"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store/internal/format"
 )
 
 // A late write would bring back a file that the checkpoint has removed.
 func TestCheckpointWaitsForTheChunksOfEntries(t *testing.T) {
 	const leader = 7
-	s, _, err := Open(Options{}, Files{FS: vfs.NewMem(), Dir: "s"})
+	s, _, err := Open(Options{}, Files{FS: simfs.NewMem(), Dir: "s"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,18 +5,18 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // A secure delete overwrites the former file of a block. A reader whose view names that file has found no damage.
 func TestWipedFileIsNoDamage(t *testing.T) {
 	var view View
 	var loadErr error
-	disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpRemove && strings.HasSuffix(c.Name, "00000000.0.blk") {
+	disk := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpRemove && strings.HasSuffix(c.Name, "00000000.0.blk") {
 			loadErr = new(Reader).Load(&view, new(Message))
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	files := Files{FS: disk, Dir: "s", Foreground: true, ReadFailed: func(err error) { t.Errorf("reported: %v", err) }}
 	s, _, err := Open(Options{BlockBytes: 2048, ChunkBytes: 512}, files)

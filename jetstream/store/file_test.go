@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store/internal/format"
 )
 
@@ -55,14 +55,14 @@ func (l *memoryLog) AssertionFailed(error) {}
 
 // world is a stream in files on a disk that can crash.
 type world struct {
-	disk  *vfs.Mem
+	disk  *simfs.Mem
 	files Files
 	log   *memoryLog
 	job   *Job // run, not finished
 }
 
 func newWorld(r *rand.Rand, o *Options) *world {
-	w := &world{disk: vfs.NewMem(), log: &memoryLog{}}
+	w := &world{disk: simfs.NewMem(), log: &memoryLog{}}
 	w.files = Files{FS: w.disk, Dir: "streams/s", Compress: r.IntN(2) == 0, Random: seeds.Bytes{R: r},
 		FlushBytes: 1 + r.IntN(3000), CacheBytes: 1 + r.IntN(4000), DirectBytes: -1}
 	if err := w.disk.MkdirAll("streams"); err != nil {
@@ -157,7 +157,7 @@ func TestFileModel(t *testing.T) {
 			}
 			w.job = nil
 			w.log.put()
-			w.disk = w.disk.Crash(r, vfs.CrashOptions{Survive: survive})
+			w.disk = w.disk.Crash(r, simfs.CrashOptions{Survive: survive})
 			o.Limits = p.m.o.Limits
 			s, report, err := w.open(o)
 			if err != nil {

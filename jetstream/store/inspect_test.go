@@ -11,13 +11,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/format"
 	"peregrine/jetstream/store/seqset"
 )
 
 // inspected runs Inspect on a disk that refuses changes.
-func inspected(t testing.TB, w *world, disk *vfs.Mem, tell Inspector) *Inspection {
+func inspected(t testing.TB, w *world, disk *simfs.Mem, tell Inspector) *Inspection {
 	t.Helper()
 	f := w.files
 	f.FS = reading{disk}
@@ -162,7 +163,7 @@ func usedByte(t *testing.T, w *world, name string, at int64) bool {
 	return string(b[chunk:chunk+4]) == "PGCK" && at-chunk < format.ChunkHead+int64(little.Uint32(b[chunk+8:]))
 }
 
-func checkInspection(t *testing.T, what string, w *world, broken *vfs.Mem, o Options, m *model, name string, must bool) {
+func checkInspection(t *testing.T, what string, w *world, broken *simfs.Mem, o Options, m *model, name string, must bool) {
 	t.Helper()
 	in := inspected(t, w, broken, Inspector{})
 	if must {
@@ -211,7 +212,7 @@ func TestInspectLocked(t *testing.T) {
 // A consumer's copies are judged one by one.
 func TestInspectConsumer(t *testing.T) {
 	for _, keys := range [][]Key{nil, {DeriveKey(ChaCha, "x", "y", "z")}} {
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		f := Files{FS: disk, Dir: ".", Keys: keys}
 		c, _, err := OpenConsumer(nil, &f, "c")
 		if err != nil {

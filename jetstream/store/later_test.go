@@ -6,13 +6,14 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/consumerstate"
 )
 
 // An intact file of another version is no damage, and its twin does not stand in for it: the twin may be older.
 func TestFilesOfALaterVersion(t *testing.T) {
-	files := Files{FS: vfs.NewMem(), Dir: "."}
+	files := Files{FS: simfs.NewMem(), Dir: "."}
 	write := func(names [2]string, content []byte, end int) {
 		t.Helper()
 		if err := vfs.WriteTwice(files.FS, names, content, false); err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // TestLight: an append that Light accepts reads no file and removes few messages, whatever the
@@ -21,11 +21,11 @@ func TestLight(t *testing.T) {
 			o.Limits.Discard = DiscardNew
 		}
 		w, calls := newWorld(r, &o), 0
-		w.files.FS = vfs.NewFaulty(w.disk, func(c vfs.Call) vfs.Fault {
-			if c.Op != vfs.OpClose {
+		w.files.FS = simfs.NewFaulty(w.disk, func(c simfs.Call) simfs.Fault {
+			if c.Op != simfs.OpClose {
 				calls++
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})
 		s, _, err := Open(o, w.files)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store/seqset"
@@ -194,11 +195,11 @@ func TestSavedLosses(t *testing.T) {
 }
 
 // lossesScenario checks that the file of version 0.4 does not return after a checkpoint has replaced it.
-func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
+func lossesScenario(t *testing.T, skip func(simfs.Call) bool) error {
 	l := newLossTest(t, false, false)
 	l.fileLosses()
 	files := l.w.files
-	files.FS = vfs.NewFaulty(l.w.disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	files.FS = simfs.NewFaulty(l.w.disk, func(c simfs.Call) simfs.Fault { return simfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
 	s, _, err := Open(l.o, files)
 	if err != nil {
 		return err
@@ -208,7 +209,7 @@ func lossesScenario(t *testing.T, skip func(vfs.Call) bool) error {
 		s.AcceptLoss(accepted)
 		s.Checkpoints().Request()
 		l.w.settle(s)
-		files.FS = l.w.disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+		files.FS = l.w.disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), simfs.CrashOptions{})
 		after, _, err := Open(Options{}, files)
 		if err != nil {
 			return err

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 func TestMergesStayWithinTheirLimit(t *testing.T) {
 	const limit = 16 << 10
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	if err := disk.MkdirAll("streams"); err != nil {
 		t.Fatal(err)
 	}

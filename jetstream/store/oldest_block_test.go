@@ -3,11 +3,11 @@ package store
 import (
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 func TestOldestBlockIsCompactedOnlyIfItHasGaps(t *testing.T) {
-	s, _, err := Open(Options{BlockBytes: 64 << 10}, Files{FS: vfs.NewMem(), Dir: "s"})
+	s, _, err := Open(Options{BlockBytes: 64 << 10}, Files{FS: simfs.NewMem(), Dir: "s"})
 	if err != nil {
 		t.Fatal(err)
 	}

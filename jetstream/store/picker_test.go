@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -32,7 +33,7 @@ func TestPicker(t *testing.T) {
 	const n = 4000
 	var streams []*Messages
 	for _, f := range []Files{{}, {Compress: true}, {Keys: []Key{{Cipher: ChaCha, Secret: [32]byte{1}}}}} {
-		s := coldStream(t, vfs.NewMem(), f, n)
+		s := coldStream(t, simfs.NewMem(), f, n)
 		defer s.Close()
 		streams = append(streams, s)
 	}
@@ -59,7 +60,7 @@ func TestPicker(t *testing.T) {
 func TestPickerTellsKeysApart(t *testing.T) {
 	var p Picker
 	for _, cipher := range []Cipher{ChaCha, AES} {
-		s := coldStream(t, vfs.NewMem(), Files{Keys: []Key{{Cipher: cipher}}, Random: rand.NewChaCha8([32]byte{})}, 4000)
+		s := coldStream(t, simfs.NewMem(), Files{Keys: []Key{{Cipher: cipher}}, Random: rand.NewChaCha8([32]byte{})}, 4000)
 		defer s.Close()
 		views := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, 1, 1)
 		p.Read(views, make([]Message, 1), nil, nil, func(err error) { t.Error(err) })
@@ -68,7 +69,7 @@ func TestPickerTellsKeysApart(t *testing.T) {
 
 // A Picker notices a changed bit, a short file and a missing file, and reads the other messages.
 func TestPickerDamage(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := simfs.NewMem()
 	s := coldStream(t, fsys, Files{}, 200)
 	defer s.Close()
 	views := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, 200, 1)
@@ -111,7 +112,7 @@ func TestPickerDamage(t *testing.T) {
 
 // A Picker reads neighbours with one call through the page cache, and allocates nothing for a message. Neither does a view.
 func TestPickerCost(t *testing.T) {
-	fsys := &countedFS{FS: vfs.NewMem()}
+	fsys := &countedFS{FS: simfs.NewMem()}
 	s := coldStream(t, fsys, Files{}, 6000)
 	defer s.Close()
 	fsys.direct.Store(0)
@@ -137,7 +138,7 @@ func TestPickerCost(t *testing.T) {
 
 // Many gets bring their block into the page cache once, unless the stream is too large for it.
 func TestPrefetchBlock(t *testing.T) {
-	fsys := &countedFS{FS: vfs.NewMem()}
+	fsys := &countedFS{FS: simfs.NewMem()}
 	s := coldStream(t, fsys, Files{Foreground: true}, 4000)
 	defer s.Close()
 	v := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, 1, 1)[0]

@@ -6,14 +6,14 @@ import (
 	"io"
 	"testing"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 func numberedPayload(seq Seq) []byte { return bytes.Repeat(fmt.Appendf(nil, "%08d", seq), 100) }
 
 // numberedStream returns a stream with n messages in blocks of about 80 messages.
 func numberedStream(t *testing.T, n int) *Messages {
-	s, _, err := Open(Options{BlockBytes: 64 << 10, ChunkBytes: 4 << 10}, Files{FS: vfs.NewMem(), Dir: "s", FlushBytes: 16 << 10})
+	s, _, err := Open(Options{BlockBytes: 64 << 10, ChunkBytes: 4 << 10}, Files{FS: simfs.NewMem(), Dir: "s", FlushBytes: 16 << 10})
 	for seq := Seq(1); err == nil && seq <= Seq(n); seq++ {
 		_, err = s.Append(&Message{Subject: []byte("s"), Payload: numberedPayload(seq)})
 	}

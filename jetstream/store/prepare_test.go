@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store/seqset"
 )
 
@@ -37,8 +37,8 @@ func TestRemovalsSurviveFailedReads(t *testing.T) {
 	seeds.Each(t, 20, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		readsLeft := 0
-		disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) (fault vfs.Fault) {
-			if (c.Op == vfs.OpRead || c.Op == vfs.OpMap) && strings.HasSuffix(c.Name, ".blk") {
+		disk := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) (fault simfs.Fault) {
+			if (c.Op == simfs.OpRead || c.Op == simfs.OpMap) && strings.HasSuffix(c.Name, ".blk") {
 				readsLeft--
 				if readsLeft < 0 {
 					fault.Err = syscall.EIO

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/format"
 )
@@ -113,7 +114,7 @@ func TestReadInOrder(t *testing.T) {
 		"encrypted": {Keys: []Key{{Cipher: ChaCha, Secret: [32]byte{1}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fsys := &countedFS{FS: vfs.NewMem()}
+			fsys := &countedFS{FS: simfs.NewMem()}
 			s := coldStream(t, fsys, f, n)
 			defer s.Close()
 			s.Remove(17)
@@ -143,7 +144,7 @@ func TestReadInOrder(t *testing.T) {
 // The second chunk in order is read with what follows it, and the next pieces are
 // asked for: when their turn comes, they are there.
 func TestReadAhead(t *testing.T) {
-	s := coldStream(t, vfs.NewMem(), Files{}, 6000)
+	s := coldStream(t, simfs.NewMem(), Files{}, 6000)
 	defer s.Close()
 	var r Reader
 	var m Message
@@ -175,7 +176,7 @@ func TestReadAhead(t *testing.T) {
 // The reader returns errors for damaged messages, and for no others.
 func TestReadInOrderDamaged(t *testing.T) {
 	const n = 9000
-	fsys := vfs.NewMem()
+	fsys := simfs.NewMem()
 	s := coldStream(t, fsys, Files{}, n)
 	defer s.Close()
 	b := s.blocks[1]
@@ -208,7 +209,7 @@ func TestReadAnywhere(t *testing.T) {
 	const n = 4000
 	var streams [2]*Messages
 	for i := range streams {
-		streams[i] = coldStream(t, vfs.NewMem(), Files{Compress: i == 1}, n)
+		streams[i] = coldStream(t, simfs.NewMem(), Files{Compress: i == 1}, n)
 		defer streams[i].Close()
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -230,7 +231,7 @@ func TestReadAnywhere(t *testing.T) {
 }
 
 func TestTrimClosesTheFileOfAnOpenBlock(t *testing.T) {
-	s := coldStream(t, vfs.NewMem(), Files{}, 10)
+	s := coldStream(t, simfs.NewMem(), Files{}, 10)
 	var m Message
 	if err := s.Load(1, &m); err != nil || s.blocks[0].sealed || s.blocks[0].file == nil {
 		t.Fatalf("the load has opened no file: %v", err)

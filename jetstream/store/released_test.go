@@ -5,7 +5,7 @@ import (
 	"testing"
 	"weak"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // No budget counts the memory of records that the stream has given up.
@@ -16,7 +16,7 @@ func TestMemoryOfOldRecordsIsReleased(t *testing.T) {
 		"removed blocks":   func(Seq) bool { return true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, _, err := Open(Options{BlockBytes: 128 << 10}, Files{FS: vfs.NewMem(), Dir: "s"})
+			s, _, err := Open(Options{BlockBytes: 128 << 10}, Files{FS: simfs.NewMem(), Dir: "s"})
 			if err != nil {
 				t.Fatal(err)
 			}

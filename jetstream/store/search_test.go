@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/internal/testworld/seeds"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/store/internal/subjectindex"
 )
 
@@ -32,7 +32,7 @@ func settleFiles(t *testing.T, s *Messages) {
 
 func openInMemoryDisk(t *testing.T, o Options) *Messages {
 	t.Helper()
-	s, _, err := Open(o, Files{FS: vfs.NewMem(), Dir: "s"})
+	s, _, err := Open(o, Files{FS: simfs.NewMem(), Dir: "s"})
 	if err != nil {
 		t.Fatal(err)
 	}

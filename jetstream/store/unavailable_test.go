@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/outage"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/store/internal/format"
 )
@@ -194,14 +195,14 @@ func TestScrubFencesNothingDuringAnOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	reads := 0
-	s.files.FS = vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
-		if c.Op == vfs.OpRead && c.Name == name && c.Off == 0 {
+	s.files.FS = simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
+		if c.Op == simfs.OpRead && c.Name == name && c.Off == 0 {
 			reads++
 		}
-		if (c.Op == vfs.OpRead && c.Name == name && c.Off == 0 && reads == 3) || (c.Op == vfs.OpOpen && c.Name == "s/state.a") {
-			return vfs.Fault{Err: syscall.EMFILE}
+		if (c.Op == simfs.OpRead && c.Name == name && c.Off == 0 && reads == 3) || (c.Op == simfs.OpOpen && c.Name == "s/state.a") {
+			return simfs.Fault{Err: syscall.EMFILE}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	if sc := scrub(t, s); len(sc.Damage)+len(sc.Lost) > 0 || len(sc.Trouble) != 2 {
 		t.Fatalf("%+v", sc)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 func expectEmpty(t *testing.T, dir string) {
@@ -59,11 +59,11 @@ func TestInterruptedSelftestLeavesNothing(t *testing.T) {
 func TestFsyncOfASlowDisk(t *testing.T) {
 	for _, delay := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
+			disk := simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
 				if c.Op.Syncs() {
 					time.Sleep(delay)
 				}
-				return vfs.Fault{}
+				return simfs.Fault{}
 			})
 			s, err := measureFsync(t.Context(), disk, 100*time.Millisecond)
 			if err != nil {

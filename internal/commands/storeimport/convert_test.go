@@ -21,6 +21,7 @@ import (
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream"
 	"peregrine/jetstream/engine"
@@ -98,10 +99,10 @@ func describe(t *testing.T, disk vfs.FS) string {
 }
 
 // changes counts the calls that change the disk, and asks act what to do with one of them.
-func changes(disk vfs.FS, n int, act func() vfs.Fault) (faulty vfs.FS, count *int) {
+func changes(disk vfs.FS, n int, act func() simfs.Fault) (faulty vfs.FS, count *int) {
 	var mu sync.Mutex
 	count = new(int)
-	return vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	return simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		mu.Lock()
 		defer mu.Unlock()
 		if c.Op.Changes() {
@@ -109,13 +110,13 @@ func changes(disk vfs.FS, n int, act func() vfs.Fault) (faulty vfs.FS, count *in
 				return act()
 			}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}), count
 }
 
 // eachChange calls try with the numbers of the changes of an import: a sample and the last ones, or all with SOAK=1.
 func eachChange(t *testing.T, from fs.FS, try func(n int, want string, random *rand.Rand)) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	counted, total := changes(disk, 0, nil)
 	must(t, importTo(from, counted))
 	want, random := describe(t, disk), seeds.Rand(t, 1)
@@ -134,11 +135,11 @@ func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	from := source(t, "QUEUE", "KV")
 	eachChange(t, from, func(n int, want string, random *rand.Rand) {
-		disk, options := vfs.NewMem(), vfs.CrashOptions{Survive: float64(random.IntN(3)) / 2}
-		var after *vfs.Mem
-		faulty, _ := changes(disk, n, func() vfs.Fault {
+		disk, options := simfs.NewMem(), simfs.CrashOptions{Survive: float64(random.IntN(3)) / 2}
+		var after *simfs.Mem
+		faulty, _ := changes(disk, n, func() simfs.Fault {
 			after = disk.Crash(random, options)
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})
 		err := importTo(from, faulty)
 		if after == nil {
@@ -159,8 +160,8 @@ func TestFailingDisk(t *testing.T) {
 	t.Parallel()
 	from := source(t, "QUEUE", "KV")
 	eachChange(t, from, func(n int, want string, random *rand.Rand) {
-		disk, fault := vfs.NewMem(), []error{syscall.EIO, syscall.ENOSPC}[random.IntN(2)]
-		faulty, _ := changes(disk, n, func() vfs.Fault { return vfs.Fault{Err: fault} })
+		disk, fault := simfs.NewMem(), []error{syscall.EIO, syscall.ENOSPC}[random.IntN(2)]
+		faulty, _ := changes(disk, n, func() simfs.Fault { return simfs.Fault{Err: fault} })
 		err := importTo(from, faulty)
 		if got := describe(t, disk); got != want && (got != "" || err == nil) {
 			t.Fatalf("%v at change %d (%v):\n%s\nwant:\n%s", fault, n, err, got, want)
@@ -170,12 +171,12 @@ func TestFailingDisk(t *testing.T) {
 
 // TestLostWriteIsNoticed has a disk that confirms a write to a block without doing it.
 func TestLostWriteIsNoticed(t *testing.T) {
-	disk := vfs.NewMem()
-	err := importTo(source(t, "ORDERS"), vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+	disk := simfs.NewMem()
+	err := importTo(source(t, "ORDERS"), simfs.NewFaulty(disk, func(c simfs.Call) simfs.Fault {
 		if strings.HasSuffix(c.Name, ".blk") && c.Op.Changes() && c.Len > 0 {
-			return vfs.Fault{Shift: vfs.BlockSize}
+			return simfs.Fault{Shift: vfs.BlockSize}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}))
 	if entries, _ := disk.List("."); err == nil || len(entries) > 0 {
 		t.Errorf("the import ends with %v and leaves %v", err, entries)
@@ -215,11 +216,11 @@ func (smallDisk) Space() (vfs.Space, error) { return vfs.Space{Total: 1 << 30, F
 
 func TestRoomIsCheckedFirst(t *testing.T) {
 	for _, dry := range []bool{false, true} {
-		c := newConversion(source(t, "ORDERS"), smallDisk{vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
+		c := newConversion(source(t, "ORDERS"), smallDisk{simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
 			if c.Op.Changes() && (dry || c.Len > 0) {
 				t.Errorf("dry run %v: %v of %s", dry, c.Op, c.Name)
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})}, new(string))
 		c.DryRun = dry
 		if err := c.run(context.Background()); err == nil ||
@@ -231,7 +232,7 @@ func TestRoomIsCheckedFirst(t *testing.T) {
 
 // TestServerThatCannotBeSeen changes the source during the import, as a server in another container does.
 func TestServerThatCannotBeSeen(t *testing.T) {
-	from, disk := source(t, "QUEUE"), vfs.NewMem()
+	from, disk := source(t, "QUEUE"), simfs.NewMem()
 	c := newConversion(from, disk, new(string))
 	c.Progress = func(_, _ int64, doing string) {
 		block := from["APP/streams/QUEUE/msgs/1.blk"]
@@ -245,7 +246,7 @@ func TestServerThatCannotBeSeen(t *testing.T) {
 }
 
 func TestOneImportAtATime(t *testing.T) {
-	from, disk := source(t, "QUEUE"), vfs.NewMem()
+	from, disk := source(t, "QUEUE"), simfs.NewMem()
 	c := newConversion(from, disk, new(string))
 	var done, total int64
 	c.Progress = func(d, all int64, _ string) {
@@ -268,7 +269,7 @@ func TestConfigurations(t *testing.T) {
 		file := from["APP/streams/QUEUE/obs/worker/meta.inf"]
 		file.Data = []byte(strings.Replace(string(file.Data), old, changed, 1))
 		var findings string
-		c := newConversion(from, vfs.NewMem(), &findings)
+		c := newConversion(from, simfs.NewMem(), &findings)
 		if err := c.run(context.Background()); !errors.Is(err, want) || !strings.Contains(findings, finding) {
 			t.Errorf("%s: %v, findings:\n%s", changed, err, findings)
 		}
@@ -283,7 +284,7 @@ func TestConfigurations(t *testing.T) {
 
 // TestConsumersWithoutAPosition: nats-server has crashed before it stored the first state.
 func TestConsumersWithoutAPosition(t *testing.T) {
-	from, disk := source(t, "ORDERS"), vfs.NewMem()
+	from, disk := source(t, "ORDERS"), simfs.NewMem()
 	delete(from, "APP/streams/ORDERS/obs/new/o.dat")
 	delete(from, "APP/streams/ORDERS/obs/later/o.dat")
 	must(t, importTo(from, disk))

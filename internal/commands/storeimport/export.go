@@ -11,6 +11,7 @@ import (
 	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/overlay"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 )
@@ -35,7 +36,7 @@ func Export(ctx context.Context, o ExportOptions) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	over, err := vfs.NewOverlay(o.Source)
+	over, err := overlay.New(o.Source)
 	if err != nil {
 		return nil, err
 	}

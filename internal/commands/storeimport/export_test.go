@@ -8,13 +8,14 @@ import (
 
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/testworld/filled"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 )
 
 func TestWholeStateSurvivesAnExport(t *testing.T) {
-	want, disk := filled.Struct[store.ConsumerChange]("Settled"), vfs.NewMem()
+	want, disk := filled.Struct[store.ConsumerChange]("Settled"), simfs.NewMem()
 	must(t, importTo(source(t, "QUEUE"), disk))
 	c, data := newConversion(nil, nil, new(string)), subFS{disk, storedir.Imported}
 	eachConsumer := func(data vfs.FS, visit func(*engine.ConsumerAsset)) {

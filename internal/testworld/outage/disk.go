@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -23,12 +24,12 @@ type Disk struct {
 // New returns an empty disk that is up.
 func New() *Disk {
 	d := &Disk{}
-	d.FS = vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
-		if d.Down.Load() && (c.Op == vfs.OpRead || c.Op == vfs.OpMap) && strings.HasSuffix(c.Name, ".blk") {
+	d.FS = simfs.NewFaulty(simfs.NewMem(), func(c simfs.Call) simfs.Fault {
+		if d.Down.Load() && (c.Op == simfs.OpRead || c.Op == simfs.OpMap) && strings.HasSuffix(c.Name, ".blk") {
 			d.Refused.Add(1)
-			return vfs.Fault{Err: Err}
+			return simfs.Fault{Err: Err}
 		}
-		return vfs.Fault{}
+		return simfs.Fault{}
 	})
 	return d
 }

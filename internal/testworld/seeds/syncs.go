@@ -16,7 +16,7 @@ var (
 )
 
 // CheckSyncs reports each place in the current package that syncs data and is not in
-// sites. Each key of sites begins with "file.go:line", like a vfs.Call.Site. Lines
+// sites. Each key of sites begins with "file.go:line", like a simfs.Call.Site. Lines
 // that contain a text from except belong to the tests of another package and are
 // ignored.
 func CheckSyncs(t testing.TB, sites map[string]bool, except ...string) {

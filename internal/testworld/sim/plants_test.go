@@ -11,7 +11,7 @@ import (
 	"peregrine/codec"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/internal/testworld/sim/virtual"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/engine"
 )
 
@@ -56,13 +56,13 @@ func TestFindsAnswerBeforeSync(t *testing.T) {
 }
 
 func TestFindsDiskThatLiesAboutSyncsOfTheLog(t *testing.T) {
-	finds(t, virtual.Lost, node.Plants{SkipCall: func(c vfs.Call) bool {
-		return c.Op == vfs.OpWriteSync && strings.HasSuffix(c.Name, ".log")
+	finds(t, virtual.Lost, node.Plants{SkipCall: func(c simfs.Call) bool {
+		return c.Op == simfs.OpWriteSync && strings.HasSuffix(c.Name, ".log")
 	}})
 }
 
 func TestFindsDiskThatLiesAboutSyncsOfBlocks(t *testing.T) {
-	finds(t, virtual.Refused, node.Plants{SkipCall: func(c vfs.Call) bool { return c.Op.Syncs() && strings.HasSuffix(c.Name, ".blk") }})
+	finds(t, virtual.Refused, node.Plants{SkipCall: func(c simfs.Call) bool { return c.Op.Syncs() && strings.HasSuffix(c.Name, ".blk") }})
 }
 
 func TestFindsMessageStoredTwice(t *testing.T) {

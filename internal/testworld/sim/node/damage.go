@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -19,7 +20,7 @@ func (n *Node) Wipe() {
 	n.End(PowerCut)
 	n.record("wipe")
 	n.s.Count("wiped disk")
-	n.disk.mem = vfs.NewMem()
+	n.disk.mem = simfs.NewMem()
 	n.damaged = true
 }
 
@@ -51,11 +52,11 @@ func (n *Node) Condemn() {
 }
 
 // A Backup is the content of a disk at one moment.
-type Backup struct{ mem *vfs.Mem }
+type Backup struct{ mem *simfs.Mem }
 
 // Backup copies the disk, as a snapshot of a volume does.
 func (n *Node) Backup() Backup {
-	return Backup{n.disk.mem.Clone().Crash(n.disk.random.Rand, vfs.CrashOptions{})}
+	return Backup{n.disk.mem.Clone().Crash(n.disk.random.Rand, simfs.CrashOptions{})}
 }
 
 // Restore kills the process, and replaces the disk with a backup.

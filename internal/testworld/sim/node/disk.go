@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/engine"
 )
@@ -17,12 +18,12 @@ type disk struct {
 	node      *Node
 	random    virtual.Random
 	devices   virtual.Random // draws the size of sectors for each process
-	mem       *vfs.Mem
+	mem       *simfs.Mem
 	foreign   int64 // bytes that another program has taken
 	slowUntil int64
 	heldUntil int64    // calls wait until then
 	device    resource // makes work wait for earlier work
-	lastRead  vfs.Call
+	lastRead  simfs.Call
 	volume    volume // simulates the write time of a cloud volume
 
 	endAt  Trigger
@@ -35,7 +36,7 @@ type disk struct {
 }
 
 func newDisk(n *Node) *disk {
-	return &disk{node: n, random: n.s.Random(n.name + " disk"), devices: n.s.Random(n.name + " device"), mem: vfs.NewMem()}
+	return &disk{node: n, random: n.s.Random(n.name + " disk"), devices: n.s.Random(n.name + " device"), mem: simfs.NewMem()}
 }
 
 // mounted is the disk as one process sees it.
@@ -48,9 +49,9 @@ type mounted struct {
 func (d *disk) mount(p *process) vfs.FS {
 	mem := d.mem
 	mem.SetSector(virtual.Pick[int64](d.devices, 512, 4096))
-	return mounted{vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
+	return mounted{simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
 		if d.mem != mem {
-			return vfs.Fault{}
+			return simfs.Fault{}
 		}
 		p.followSyncs()
 		p.countDirectWrite(c)
@@ -59,9 +60,9 @@ func (d *disk) mount(p *process) vfs.FS {
 }
 
 // countDirectWrite counts a write of the commit log to a block. The log makes such a write for a group only with a short entry.
-func (p *process) countDirectWrite(c vfs.Call) {
+func (p *process) countDirectWrite(c simfs.Call) {
 	s := p.node.s
-	if c.Op != vfs.OpWrite || path.Ext(c.Name) != ".blk" || p.engine == nil {
+	if c.Op != simfs.OpWrite || path.Ext(c.Name) != ".blk" || p.engine == nil {
 		return
 	}
 	if strings.HasSuffix(s.Task(), "log file writer") {
@@ -98,7 +99,7 @@ func (d *disk) replace(powerCut bool) {
 	if !powerCut {
 		d.mem = old.Clone()
 	}
-	options := vfs.CrashOptions{Survive: virtual.Pick(d.random, 0, 0, 0.2, 0.5, 0.9, 1), Sector: virtual.Pick(d.random, 512, 4096)}
+	options := simfs.CrashOptions{Survive: virtual.Pick(d.random, 0, 0, 0.2, 0.5, 0.9, 1), Sector: virtual.Pick(d.random, 512, 4096)}
 	left := old.Crash(d.random.Rand, options)
 	if powerCut {
 		d.mem = left
@@ -109,15 +110,15 @@ func (d *disk) replace(powerCut bool) {
 
 // decide is the hook of the file system. A call takes time before it has an effect. A sync also
 // takes time between the write and the moment at which the data is durable.
-func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
+func (d *disk) decide(mem *simfs.Mem, c simfs.Call) simfs.Fault {
 	n := d.node
-	if c.Op != vfs.OpClose && c.Op != vfs.OpSize {
+	if c.Op != simfs.OpClose && c.Op != simfs.OpSize {
 		d.wait(5*time.Microsecond, 200*time.Microsecond)
 		d.occupy(c)
 		d.awaitVolume(c)
 	}
 	if d.mem != mem {
-		return vfs.Fault{}
+		return simfs.Fault{}
 	}
 	if n.s.Recording() {
 		n.s.Record(n.name+" "+c.Op.String(), c.Name, fmt.Appendf(nil, "%d+%d", c.Off, c.Len))
@@ -125,34 +126,34 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 	switch {
 	case d.endAt.fires(c):
 		n.s.Count(string(d.ending) + " in " + c.Op.String())
-		return vfs.Fault{Crash: true, After: func() error {
+		return simfs.Fault{Crash: true, After: func() error {
 			n.End(d.ending)
 			return vfs.ErrCrashed
 		}}
-	case c.Op != vfs.OpOpen && d.failAt.fires(c): // an open may belong to a read
+	case c.Op != simfs.OpOpen && d.failAt.fires(c): // an open may belong to a read
 		n.record("I/O error")
-		n.s.Count(map[bool]string{false: "I/O error", true: "failed read"}[c.Op == vfs.OpRead])
+		n.s.Count(map[bool]string{false: "I/O error", true: "failed read"}[c.Op == simfs.OpRead])
 		d.failed()
-		d.shutDown = d.shutDown || c.Op == vfs.OpSyncDir
-		return vfs.Fault{Err: machine.ErrIO, Short: d.random.Int64N(c.Len+1) * int64(writes(c))}
+		d.shutDown = d.shutDown || c.Op == simfs.OpSyncDir
+		return simfs.Fault{Err: machine.ErrIO, Short: d.random.Int64N(c.Len+1) * int64(writes(c))}
 	case d.foreign > 0 && d.growth(c) > d.free():
 		n.record("no space")
 		n.s.Count("write without space")
-		return vfs.Fault{Err: machine.ErrFull}
+		return simfs.Fault{Err: machine.ErrFull}
 	case n.plants.SkipCall != nil && n.plants.SkipCall(c):
-		return vfs.Fault{Skip: true}
+		return simfs.Fault{Skip: true}
 	case c.Op.Syncs():
-		return vfs.Fault{Crash: true, After: func() error {
+		return simfs.Fault{Crash: true, After: func() error {
 			d.wait(50*time.Microsecond, 2*time.Millisecond)
 			return nil
 		}}
 	}
-	return vfs.Fault{}
+	return simfs.Fault{}
 }
 
 // writes returns 1 for a call that transfers bytes to the disk, else 0.
-func writes(c vfs.Call) int {
-	if c.Op == vfs.OpWrite || c.Op == vfs.OpWriteSync {
+func writes(c simfs.Call) int {
+	if c.Op == simfs.OpWrite || c.Op == simfs.OpWriteSync {
 		return 1
 	}
 	return 0
@@ -171,8 +172,8 @@ func (d *disk) wait(low, high time.Duration) {
 }
 
 // growth returns the space that a call needs.
-func (d *disk) growth(c vfs.Call) int64 {
-	if writes(c) == 0 && c.Op != vfs.OpAllocate {
+func (d *disk) growth(c simfs.Call) int64 {
+	if writes(c) == 0 && c.Op != simfs.OpAllocate {
 		return 0
 	}
 	e, err := d.mem.Stat(c.Name)

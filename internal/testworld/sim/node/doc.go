@@ -10,7 +10,7 @@
 //	line        the way from an edge to its hub, which carries one leaf link at a time
 //	promise     the time at which the server has sent an answer
 //
-//	Conn ──network──▶ loop ──Take──▶ JetStream ──▶ disk ──▶ vfs.Mem
+//	Conn ──network──▶ loop ──Take──▶ JetStream ──▶ disk ──▶ simfs.Mem
 //	  ▲                │ ▲──Batch.Send──┘
 //	  └────network─────┘
 //

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // An Ending is a way in which a process ends.
@@ -26,8 +26,8 @@ type Trigger struct {
 }
 
 // fires counts a call, and reports whether it is the selected one.
-func (t *Trigger) fires(c vfs.Call) bool {
-	if t.Nth == 0 || (t.Changes && !c.Op.Changes()) || (t.Reads && c.Op != vfs.OpRead) || !strings.Contains(c.Name, t.Name) {
+func (t *Trigger) fires(c simfs.Call) bool {
+	if t.Nth == 0 || (t.Changes && !c.Op.Changes()) || (t.Reads && c.Op != simfs.OpRead) || !strings.Contains(c.Name, t.Name) {
 		return false
 	}
 	t.Nth--

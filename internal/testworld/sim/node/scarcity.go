@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/engine"
 )
 
@@ -86,18 +86,18 @@ const stuckTime = 5 * time.Second
 func (n *Node) Overwhelmed() bool { return n.overwhelmed }
 
 // occupy charges the processor and the disk for a call. The caller waits for the disk if it may be suspended.
-func (d *disk) occupy(c vfs.Call) {
+func (d *disk) occupy(c simfs.Call) {
 	n := d.node
 	operations := int64(0)
 	bytes := int64(0)
-	if c.Op == vfs.OpRead || c.Op.Syncs() {
+	if c.Op == simfs.OpRead || c.Op.Syncs() {
 		operations = 1
 	}
-	if c.Op == vfs.OpRead || writes(c) > 0 {
+	if c.Op == simfs.OpRead || writes(c) > 0 {
 		bytes = c.Len
 	}
 	n.handle(int(bytes))
-	if c.Op == vfs.OpRead && d.cached(c) {
+	if c.Op == simfs.OpRead && d.cached(c) {
 		return
 	}
 	n.logTraffic.add(c)
@@ -113,10 +113,10 @@ func (d *disk) occupy(c vfs.Call) {
 // LogTraffic has the bytes of the commit log that a disk has transferred.
 type LogTraffic struct{ Read, Written int64 }
 
-func (t *LogTraffic) add(c vfs.Call) {
+func (t *LogTraffic) add(c simfs.Call) {
 	switch {
 	case !strings.HasPrefix(c.Name, "log/seg-"):
-	case c.Op == vfs.OpRead:
+	case c.Op == simfs.OpRead:
 		t.Read += c.Len
 	case writes(c) > 0:
 		t.Written += c.Len
@@ -128,7 +128,7 @@ func (n *Node) LogTraffic() LogTraffic { return n.logTraffic }
 
 // cached reports whether a read repeats the previous one, which the page cache would answer. Simulated reader goroutines do not wait for
 // the disk, so a burst of them for one chunk would otherwise keep the log from writing for seconds.
-func (d *disk) cached(read vfs.Call) bool {
+func (d *disk) cached(read simfs.Call) bool {
 	last := d.lastRead
 	d.lastRead = read
 	return read.Name == last.Name && read.Off == last.Off && read.Len == last.Len

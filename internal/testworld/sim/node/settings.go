@@ -6,7 +6,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -93,7 +93,7 @@ type Plants struct {
 	// App replaces the application of a shard.
 	App func(engine.App) engine.App
 	// SkipCall makes the disk report success for a call that it has not executed.
-	SkipCall func(vfs.Call) bool
+	SkipCall func(simfs.Call) bool
 	// Read replaces the messages that a loop has read from a client.
 	Read func([]Message) []Message
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 )
 
 // volume adds the delays of ext4 on a network disk. Each write takes Settings.WriteTime, and many can be in flight. A sync takes two
@@ -21,7 +21,7 @@ type volumeFile struct {
 const journalWrites = 2
 
 // writesOf returns the number of writes in a row that a call takes.
-func (v *volume) writesOf(c vfs.Call) int {
+func (v *volume) writesOf(c simfs.Call) int {
 	if v.files == nil {
 		v.files = map[string]volumeFile{}
 	}
@@ -31,7 +31,7 @@ func (v *volume) writesOf(c vfs.Call) int {
 	if n > 0 && c.Off+c.Len > f.written {
 		f = volumeFile{written: c.Off + c.Len, grown: true}
 	}
-	if c.Op == vfs.OpSyncDir || (c.Op.Syncs() && f.grown) {
+	if c.Op == simfs.OpSyncDir || (c.Op.Syncs() && f.grown) {
 		n += journalWrites
 		f.grown = false
 	}
@@ -40,7 +40,7 @@ func (v *volume) writesOf(c vfs.Call) int {
 }
 
 // awaitVolume lets a call wait for the writes of a cloud volume, if the disk is one and the caller may be suspended.
-func (d *disk) awaitVolume(c vfs.Call) {
+func (d *disk) awaitVolume(c simfs.Call) {
 	n := d.node
 	if n.settings.WriteTime == 0 {
 		return

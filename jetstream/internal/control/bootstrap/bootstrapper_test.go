@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
@@ -34,7 +35,7 @@ func newWorld(t *testing.T, seed uint64, n int) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), links: map[[2]int][]Statement{},
 		count: peers.ServerCount{Configured: n, Routed: 1}}
 	for i := range n {
-		w.servers = append(w.servers, &server{disk: vfs.NewMem()})
+		w.servers = append(w.servers, &server{disk: simfs.NewMem()})
 		w.start(i)
 	}
 	return w
@@ -207,7 +208,7 @@ func TestPromiseEndsWhenItsInitiatorIsWiped(t *testing.T) {
 	if w.id(0).Promise.Attempt != 0 {
 		bootstrapper = 1
 	}
-	w.servers[bootstrapper].disk = vfs.NewMem()
+	w.servers[bootstrapper].disk = simfs.NewMem()
 	w.start(bootstrapper)
 	w.connect(0, 1)
 	w.run(20 * time.Second)
@@ -265,8 +266,8 @@ func TestEmptyMajorityWaitsForTheServerWithTheData(t *testing.T) {
 	w.connect(0, 1, 2)
 	w.run(15 * time.Second)
 	w.want(3, 3)
-	w.servers[0].disk = vfs.NewMem()
-	w.servers[1].disk = vfs.NewMem()
+	w.servers[0].disk = simfs.NewMem()
+	w.servers[1].disk = simfs.NewMem()
 	for range 3 {
 		w.start(0)
 		w.start(1)

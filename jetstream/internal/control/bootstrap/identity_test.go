@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/raft"
 )
@@ -23,7 +24,7 @@ func mustOpen(t *testing.T, disk vfs.FS, fresh bool) *File {
 func joinNine(id *Identity) { id.Cluster, id.InitialVoters = 9, []peers.ServerID{id.Server} }
 
 func TestOpenCountsStartsAndRenewsLostDirectories(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	first, err := mustOpen(t, disk, true).Update(joinNine)
 	if err != nil || first.Start != 1 || !first.Server.Valid() {
 		t.Fatal(first, err)
@@ -37,28 +38,28 @@ func TestOpenCountsStartsAndRenewsLostDirectories(t *testing.T) {
 }
 
 func TestCrashLeavesTheOldOrTheNewIdentity(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := simfs.NewMem()
 	old := mustOpen(t, mem, true).Identity()
 	crashes := uint64(0)
 	check := func() error {
 		crashes++
-		disk := mem.Clone().Crash(rand.New(rand.NewPCG(crashes, 0)), vfs.CrashOptions{})
+		disk := mem.Clone().Crash(rand.New(rand.NewPCG(crashes, 0)), simfs.CrashOptions{})
 		if id, err := Read(disk); err != nil || id.Server != old.Server {
 			t.Errorf("crash %d: %+v, %v", crashes, id, err)
 		}
 		return nil
 	}
-	f := mustOpen(t, vfs.NewFaulty(mem, func(vfs.Call) vfs.Fault { return vfs.Fault{Crash: true, After: check} }), false)
+	f := mustOpen(t, simfs.NewFaulty(mem, func(simfs.Call) simfs.Fault { return simfs.Fault{Crash: true, After: check} }), false)
 	if _, err := f.Update(joinNine); err != nil || crashes < 10 {
 		t.Fatal(crashes, err)
 	}
-	if id, err := Read(mem.Crash(rand.New(rand.NewPCG(0, 0)), vfs.CrashOptions{})); err != nil || id.Cluster != 9 {
+	if id, err := Read(mem.Crash(rand.New(rand.NewPCG(0, 0)), simfs.CrashOptions{})); err != nil || id.Cluster != 9 {
 		t.Fatal(id, err)
 	}
 }
 
 func TestDamage(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	want := mustOpen(t, disk, true).Identity()
 	write := func(name string, at int, value byte) {
 		b := encode(&want)

@@ -6,13 +6,14 @@ import (
 	"syscall"
 	"testing"
 
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 )
 
 // A disk without a free byte counts starts all the same. The valid copy is intact until the other one is valid.
 func TestStartOnAFullDisk(t *testing.T) {
 	for _, damaged := range fileNames {
-		mem := vfs.NewMem()
+		mem := simfs.NewMem()
 		if _, err := Open(mem, true, rand.Uint64); err != nil {
 			t.Fatal(err)
 		}
@@ -20,14 +21,14 @@ func TestStartOnAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		var overwritten []string
-		full := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
-			if c.Op == vfs.OpWrite && strings.HasSuffix(c.Name, vfs.Unfinished("")) {
-				return vfs.Fault{Err: syscall.ENOSPC}
+		full := simfs.NewFaulty(mem, func(c simfs.Call) simfs.Fault {
+			if c.Op == simfs.OpWrite && strings.HasSuffix(c.Name, vfs.Unfinished("")) {
+				return simfs.Fault{Err: syscall.ENOSPC}
 			}
-			if c.Op == vfs.OpWrite {
+			if c.Op == simfs.OpWrite {
 				overwritten = append(overwritten, c.Name)
 			}
-			return vfs.Fault{}
+			return simfs.Fault{}
 		})
 		if _, err := Open(full, false, rand.Uint64); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/seams/peers"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/internal/vfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/port"
@@ -95,7 +96,7 @@ func (w *world) add() *server {
 	return s
 }
 
-func (s *server) wipe() { s.disk, s.data, s.applied = vfs.NewMem(), map[assignment.ID]*data{}, 0 }
+func (s *server) wipe() { s.disk, s.data, s.applied = simfs.NewMem(), map[assignment.ID]*data{}, 0 }
 
 func (w *world) runs() (all []*run) {
 	for _, s := range w.servers {

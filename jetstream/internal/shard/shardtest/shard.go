@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/base/step"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/base/budget"
@@ -44,7 +44,7 @@ type Shard struct {
 	Last map[string]Message
 
 	script  *scripted.Script
-	disk    *vfs.Mem
+	disk    *simfs.Mem
 	random  *rand.ChaCha8
 	now     int64
 	actors  []step.Actor
@@ -61,7 +61,7 @@ type timer struct {
 
 // New returns a server without streams. The test fails if it ends with effects that Want has not seen.
 func New(t testing.TB) *Shard {
-	s := &Shard{T: t, script: scripted.New(t), disk: vfs.NewMem(), random: rand.NewChaCha8([32]byte{}), Last: map[string]Message{}}
+	s := &Shard{T: t, script: scripted.New(t), disk: simfs.NewMem(), random: rand.NewChaCha8([32]byte{}), Last: map[string]Message{}}
 	s.now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
 	s.Namespace = NewNamespace("A")
 	s.Env = &port.Env{Runtime: runtime{s}, Core: core{Shard: s}, Log: log{s.script}}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"peregrine/internal/base/logging"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/engine"
 )
 
@@ -15,7 +15,7 @@ type silentLog struct{ logging.DebugLog }
 func (silentLog) Errorf(string, ...any) {}
 
 func TestHalted(t *testing.T) {
-	e, report, err := engine.Open(vfs.NewMem(), engine.Options{Shards: 1})
+	e, report, err := engine.Open(simfs.NewMem(), engine.Options{Shards: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

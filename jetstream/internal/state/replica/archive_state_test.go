@@ -10,7 +10,7 @@ import (
 	"peregrine/internal/formats/feed"
 	"peregrine/internal/formats/natsstate"
 	"peregrine/internal/testworld/filled"
-	"peregrine/internal/vfs"
+	"peregrine/internal/testworld/simfs"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/engine"
@@ -27,7 +27,7 @@ func must(t *testing.T, err error) {
 // restored runs restore on a new stream, and returns the states of the stream's consumers.
 func restored(t *testing.T, restore func(*Journal) error) (states []store.ConsumerChange) {
 	t.Helper()
-	e, _, err := engine.Open(vfs.NewMem(), engine.Options{RoomBytes: new(int64(1 << 20))})
+	e, _, err := engine.Open(simfs.NewMem(), engine.Options{RoomBytes: new(int64(1 << 20))})
 	must(t, err)
 	e.Start(nil)
 	defer e.Close()

@@ -1,4 +1,4 @@
-package vfs
+package simfs
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"peregrine/internal/vfs"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "seed of random tests; 0 takes the test's own")
@@ -56,9 +58,9 @@ func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	wantContent(t, after, "a", "UNn")
 	wantContent(t, after, "b", "no name")
 	_, err = f.ReadAt(make([]byte, 1), 0)
-	wantIs(t, err, ErrCrashed)
+	wantIs(t, err, vfs.ErrCrashed)
 	_, err = m.Open("a", 0)
-	wantIs(t, err, ErrCrashed)
+	wantIs(t, err, vfs.ErrCrashed)
 }
 
 func TestCrashKeepsUnsyncedNameOfSyncedBytesOut(t *testing.T) {
@@ -113,7 +115,7 @@ func TestCrashTearsAtSectors(t *testing.T) {
 		_, err := f.WriteAt(bytes.Repeat([]byte("n"), 1<<16-100), 100)
 		must(t, err)
 		after := m.Crash(seeded(t), CrashOptions{Survive: 0.5, Sector: sector})
-		b, err := ReadFile(after, "a", 1<<20)
+		b, err := vfs.ReadFile(after, "a", 1<<20)
 		must(t, err)
 		fresh := 0
 		for off := 0; off < len(b); off += sector {
@@ -144,7 +146,7 @@ func TestCrashReplaysFromSeed(t *testing.T) {
 		entries, err := m.List(".")
 		must(t, err)
 		for _, e := range entries {
-			b, err := ReadFile(m, e.Name, 1<<20)
+			b, err := vfs.ReadFile(m, e.Name, 1<<20)
 			must(t, err)
 			fmt.Fprintf(&all, "%s %q\n", e.Name, b)
 		}
@@ -158,9 +160,9 @@ func TestCrashReplaysFromSeed(t *testing.T) {
 }
 
 func TestFailedSyncLosesItsBytes(t *testing.T) {
-	for _, call := range []func(File) error{
-		File.Sync, File.SyncData,
-		func(f File) error { return f.WriteSync([]byte("more"), 3) },
+	for _, call := range []func(vfs.File) error{
+		vfs.File.Sync, vfs.File.SyncData,
+		func(f vfs.File) error { return f.WriteSync([]byte("more"), 3) },
 	} {
 		m := NewMem()
 		fail := false
@@ -170,7 +172,7 @@ func TestFailedSyncLosesItsBytes(t *testing.T) {
 			}
 			return Fault{}
 		})
-		f, err := fsys.Open("a", Create)
+		f, err := fsys.Open("a", vfs.Create)
 		must(t, err)
 		must(t, fsys.SyncDir("."))
 		_, err = f.WriteAt([]byte("one"), 0)
@@ -183,7 +185,7 @@ func TestFailedSyncLosesItsBytes(t *testing.T) {
 	}
 	m := NewMem()
 	fsys := NewFaulty(m, FailAt(2, syscall.EIO))
-	_, err := fsys.Open("a", Create)
+	_, err := fsys.Open("a", vfs.Create)
 	must(t, err)
 	wantIs(t, fsys.SyncDir("."), syscall.EIO)
 	must(t, fsys.SyncDir("."))
@@ -202,7 +204,7 @@ func TestLostBytesDoNotComeBackOverNewerOnes(t *testing.T) {
 		}
 		return Fault{}
 	})
-	f, err := fsys.Open("a", Create)
+	f, err := fsys.Open("a", vfs.Create)
 	must(t, err)
 	must(t, fsys.SyncDir("."))
 	_, err = f.WriteAt([]byte("lost--lost"), 0)
@@ -227,7 +229,7 @@ func TestFaults(t *testing.T) {
 		next = Fault{}
 		return fault
 	})
-	f, err := fsys.Open("a", Create)
+	f, err := fsys.Open("a", vfs.Create)
 	must(t, err)
 
 	next = Fault{Err: syscall.ENOSPC, Short: 2}
@@ -262,20 +264,20 @@ func TestFaults(t *testing.T) {
 	var after *Mem
 	next = Fault{Crash: true, After: func() error {
 		after = crashed(t, m, 0)
-		return ErrCrashed
+		return vfs.ErrCrashed
 	}}
-	wantIs(t, f.Sync(), ErrCrashed)
+	wantIs(t, f.Sync(), vfs.ErrCrashed)
 	wantContent(t, after, "a", "he\x00x")
-	wantIs(t, f.Sync(), ErrCrashed)
+	wantIs(t, f.Sync(), vfs.ErrCrashed)
 
 	for _, skipped := range []Op{OpOpen, OpLock, OpMap} {
 		fsys := NewFaulty(NewMem(), func(c Call) Fault { return Fault{Skip: c.Op == skipped} })
 		if skipped == OpOpen {
-			_, err = fsys.Open("a", Create)
+			_, err = fsys.Open("a", vfs.Create)
 		} else if skipped == OpLock {
 			_, err = fsys.Lock("a")
 		} else {
-			f, openErr := fsys.Open("a", Create)
+			f, openErr := fsys.Open("a", vfs.Create)
 			must(t, openErr)
 			_, err = f.Map(0)
 		}
@@ -285,20 +287,20 @@ func TestFaults(t *testing.T) {
 
 func TestCorruption(t *testing.T) {
 	m := NewMem()
-	f := create(t, m, "a", strings.Repeat("a", BlockSize)+strings.Repeat("b", BlockSize))
+	f := create(t, m, "a", strings.Repeat("a", vfs.BlockSize)+strings.Repeat("b", vfs.BlockSize))
 	old := m.Clone()
 	must(t, m.FlipBit("a", 8*5+1))
-	must(t, m.CopyBlock(old, Position{"a", 0}, Position{"a", BlockSize}, BlockSize)) // misdirected
-	b, err := ReadFile(m, "a", 1<<20)
+	must(t, m.CopyBlock(old, Position{"a", 0}, Position{"a", vfs.BlockSize}, vfs.BlockSize)) // misdirected
+	b, err := vfs.ReadFile(m, "a", 1<<20)
 	must(t, err)
-	if b[5] != 'a'^2 || b[BlockSize] != 'a' {
+	if b[5] != 'a'^2 || b[vfs.BlockSize] != 'a' {
 		t.Fatal("not corrupted")
 	}
-	must(t, m.CopyBlock(old, Position{"a", BlockSize}, Position{"a", BlockSize}, BlockSize)) // stale
-	must(t, m.Cut("a", BlockSize+1))
+	must(t, m.CopyBlock(old, Position{"a", vfs.BlockSize}, Position{"a", vfs.BlockSize}, vfs.BlockSize)) // stale
+	must(t, m.Cut("a", vfs.BlockSize+1))
 	size, err := f.Size()
 	must(t, err)
-	if size != BlockSize+1 {
+	if size != vfs.BlockSize+1 {
 		t.Fatalf("size %d", size)
 	}
 	if m.FlipBit("none", 0) == nil || m.CopyBlock(old, Position{"a", 1 << 30}, Position{"a", 0}, 1) == nil {
@@ -306,37 +308,40 @@ func TestCorruption(t *testing.T) {
 	}
 }
 
-func TestGuard(t *testing.T) {
-	d, err := OpenDisk(t.TempDir(), DiskOptions{})
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantIs(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Fatalf("error %v, want %v", err, want)
+	}
+}
+
+func create(t *testing.T, fsys vfs.FS, name string, content string) vfs.File {
+	t.Helper()
+	f, err := fsys.Open(name, vfs.Create|vfs.Exclusive)
 	must(t, err)
-	f := create(t, d, "a", strings.Repeat("x", 3*BlockSize))
-	m, err := f.Map(3 * BlockSize)
-	must(t, err)
-	defer m.Close()
-	must(t, f.Truncate(100))
-	sum := 0
-	wantIs(t, m.Read(make([]byte, 1), 2*BlockSize), ErrFault)
-	err = guard(func() {
-		for _, c := range m.(*diskMapping).b {
-			sum += int(c)
+	t.Cleanup(func() { f.Close() })
+	if content != "" {
+		n, err := f.WriteAt([]byte(content), 0)
+		must(t, err)
+		if n != len(content) {
+			t.Fatalf("wrote %d of %d", n, len(content))
 		}
-	})
-	wantIs(t, err, ErrFault)
-	must(t, m.Read(make([]byte, 1), 0))
-	func() {
-		defer func() {
-			if r := recover(); r != "other" {
-				t.Fatalf("recovered %v", r)
-			}
-		}()
-		guard(func() { panic("other") })
-	}()
-	err = nil
-	func() {
-		defer func() { err, _ = recover().(error) }()
-		guard(func() { _ = make([]int, 1)[sum] })
-	}()
-	if err == nil || errors.Is(err, ErrFault) {
-		t.Fatalf("an index out of range became %v", err)
+	}
+	return f
+}
+
+func wantContent(t *testing.T, fsys vfs.FS, name, want string) {
+	t.Helper()
+	got, err := vfs.ReadFile(fsys, name, 1<<20)
+	must(t, err)
+	if string(got) != want {
+		t.Fatalf("%s holds %q, want %q", name, got, want)
 	}
 }

@@ -1,48 +1,49 @@
-package vfs
+package simfs
 
 import (
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
-	"syscall"
+
+	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/memtree"
 )
 
 // memFile is an open file of a Mem.
 type memFile struct {
-	virtualFile
+	memtree.Handle // guarded by fs.mu
 
-	fs     *Mem
-	node   *node
-	name   string
-	flag   Flag
-	unit   int64 // Mem.sector at the opening
-	closed bool  // guarded by fs.mu
+	fs   *Mem
+	node *node
+	unit int64 // Mem.sector at the opening
 }
 
 // enter locks the file system. The caller must unlock it even after an error.
 func (f *memFile) enter(op string) error {
 	f.fs.mu.Lock()
 	if f.fs.crashed {
-		return fmt.Errorf("vfs: %s %s: %w", op, f.name, ErrCrashed)
+		return fmt.Errorf("vfs: %s %s: %w", op, f.Name(), vfs.ErrCrashed)
 	}
-	if f.closed {
-		return pathError(op, f.name, fs.ErrClosed)
-	}
-	return nil
+	return f.CheckOpen(op)
 }
 
 // enterWrite is like enter, for calls that change the file.
 func (f *memFile) enterWrite(op string) error {
-	err := f.enter(op)
-	if err == nil && !f.flag.writes() {
-		err = pathError(op, f.name, syscall.EBADF)
+	if err := f.enter(op); err != nil {
+		return err
 	}
-	return err
+	return f.CheckWritable(op)
 }
 
-func (f *memFile) Name() string { return f.name }
-func (f *memFile) Direct() bool { return f.flag&Direct != 0 }
+// Simulated lets vfs.Share accept the file.
+func (*memFile) Simulated() {}
+
+func (f *memFile) Sector() int64 {
+	if vfs.ValidSector(f.unit) {
+		return f.unit
+	}
+	return vfs.BlockSize
+}
 
 func (f *memFile) Close() error {
 	err := f.enter("close")
@@ -50,7 +51,7 @@ func (f *memFile) Close() error {
 	if err != nil {
 		return err
 	}
-	f.closed = true
+	f.MarkClosed()
 	return nil
 }
 
@@ -61,12 +62,12 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	if f.Direct() {
-		if err := checkAligned("read", f.name, p, off); err != nil {
+		if err := vfs.CheckAligned("read", f.Name(), p, off); err != nil {
 			return 0, err
 		}
 	}
 	if off < 0 {
-		return 0, pathError("read", f.name, syscall.EINVAL)
+		return 0, f.Invalid("read")
 	}
 	if off >= f.node.data.size {
 		if len(p) == 0 {
@@ -93,12 +94,12 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 // write records and applies a write. The caller holds fs.mu.
 func (f *memFile) write(p []byte, off int64) (int, error) {
 	if f.Direct() {
-		if err := checkWrite(f, p, off); err != nil {
+		if err := vfs.CheckWrite(f, p, off); err != nil {
 			return 0, err
 		}
 	}
 	if off < 0 {
-		return 0, pathError("write", f.name, syscall.EINVAL)
+		return 0, f.Invalid("write")
 	}
 	if len(p) == 0 {
 		return 0, nil
@@ -139,7 +140,7 @@ func (f *memFile) Allocate(off, n int64) error {
 		return err
 	}
 	if off < 0 || n <= 0 {
-		return pathError("allocate", f.name, syscall.EINVAL)
+		return f.Invalid("allocate")
 	}
 	if end := off + n; end > f.node.data.size {
 		f.node.record(fileChange{size: end})
@@ -154,7 +155,7 @@ func (f *memFile) Truncate(size int64) error {
 		return err
 	}
 	if size < 0 {
-		return pathError("truncate", f.name, syscall.EINVAL)
+		return f.Invalid("truncate")
 	}
 	f.node.record(fileChange{size: size})
 	return nil
@@ -167,16 +168,16 @@ func (f *memFile) Size() (int64, error) {
 }
 
 // Map returns a copy, so later changes of the file do not appear in it.
-func (f *memFile) Map(size int64) (Mapping, error) {
+func (f *memFile) Map(size int64) (vfs.Mapping, error) {
 	err := f.enter("map")
 	defer f.fs.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	if size < 0 || size > f.node.data.size {
-		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.name, size, f.node.data.size, ErrFault)
+		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.Name(), size, f.node.data.size, vfs.ErrFault)
 	}
-	return bytesMapping{b: f.node.data.slice(0, size)}, nil
+	return vfs.BytesMapping(f.node.data.slice(0, size)), nil
 }
 
 // record applies a change and stores it until the next sync.

@@ -1,48 +1,41 @@
-package vfs
+package overlay
 
 import (
 	"fmt"
 	"io"
-	"io/fs"
-	"syscall"
+
+	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/memtree"
 )
 
 // overlayFile is an open file of an Overlay.
 type overlayFile struct {
-	virtualFile
+	memtree.Handle // guarded by fs.mu
 
-	fs     *Overlay
-	node   *layered
-	name   string
-	flag   Flag
-	closed bool // guarded by fs.mu
+	fs   *Overlay
+	node *layered
 }
 
 // enter locks the file system. The caller must unlock it even after an error.
 func (f *overlayFile) enter(op string) error {
 	f.fs.mu.Lock()
-	if f.closed {
-		return pathError(op, f.name, fs.ErrClosed)
-	}
-	return nil
+	return f.CheckOpen(op)
 }
 
 // enterWrite is like enter, for calls that change the file.
 func (f *overlayFile) enterWrite(op string) error {
-	err := f.enter(op)
-	if err == nil && !f.flag.writes() {
-		err = pathError(op, f.name, syscall.EBADF)
+	if err := f.enter(op); err != nil {
+		return err
 	}
-	return err
+	return f.CheckWritable(op)
 }
 
-func (f *overlayFile) Name() string { return f.name }
-func (f *overlayFile) Direct() bool { return f.flag&Direct != 0 }
+func (*overlayFile) Sector() int64 { return vfs.BlockSize }
 
 func (f *overlayFile) Close() error {
 	err := f.enter("close")
 	defer f.fs.mu.Unlock()
-	f.closed = true
+	f.MarkClosed()
 	return err
 }
 
@@ -53,12 +46,12 @@ func (f *overlayFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	if f.Direct() {
-		if err := checkAligned("read", f.name, p, off); err != nil {
+		if err := vfs.CheckAligned("read", f.Name(), p, off); err != nil {
 			return 0, err
 		}
 	}
 	if off < 0 {
-		return 0, pathError("read", f.name, syscall.EINVAL)
+		return 0, f.Invalid("read")
 	}
 	n := int(min(int64(len(p)), max(f.node.size-off, 0)))
 	if err := f.fs.read(f.node, p[:n], off); err != nil {
@@ -83,9 +76,9 @@ func (o *Overlay) read(n *layered, p []byte, off int64) error {
 	if len(n.blocks) == 0 {
 		return nil
 	}
-	for at := off; at < off+int64(len(p)); at = AlignDown(at) + BlockSize {
-		if b := n.blocks[at/BlockSize]; b != nil {
-			copy(p[at-off:], b[at%BlockSize:])
+	for at := off; at < off+int64(len(p)); at = vfs.AlignDown(at) + vfs.BlockSize {
+		if b := n.blocks[at/vfs.BlockSize]; b != nil {
+			copy(p[at-off:], b[at%vfs.BlockSize:])
 		}
 	}
 	return nil
@@ -98,12 +91,12 @@ func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	if f.Direct() {
-		if err := checkAligned("write", f.name, p, off); err != nil {
+		if err := vfs.CheckAligned("write", f.Name(), p, off); err != nil {
 			return 0, err
 		}
 	}
 	if off < 0 {
-		return 0, pathError("write", f.name, syscall.EINVAL)
+		return 0, f.Invalid("write")
 	}
 	return f.fs.write(f.node, p, off)
 }
@@ -112,11 +105,11 @@ func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
 func (o *Overlay) write(n *layered, p []byte, off int64) (done int, err error) {
 	for done < len(p) {
 		at := off + int64(done)
-		b, err := o.block(n, at/BlockSize)
+		b, err := o.block(n, at/vfs.BlockSize)
 		if err != nil {
 			return done, err
 		}
-		done += copy(b[at%BlockSize:], p[done:])
+		done += copy(b[at%vfs.BlockSize:], p[done:])
 		n.size = max(n.size, off+int64(done))
 	}
 	return done, nil
@@ -127,9 +120,9 @@ func (o *Overlay) block(n *layered, number int64) ([]byte, error) {
 	if b := n.blocks[number]; b != nil {
 		return b, nil
 	}
-	b := make([]byte, BlockSize)
-	from := number * BlockSize
-	if shown := min(BlockSize, n.through-from); shown > 0 {
+	b := make([]byte, vfs.BlockSize)
+	from := number * vfs.BlockSize
+	if shown := min(vfs.BlockSize, n.through-from); shown > 0 {
 		if err := o.readBelow(n, b[:shown], from); err != nil {
 			return nil, err
 		}
@@ -161,7 +154,7 @@ func (f *overlayFile) Allocate(off, n int64) error {
 		return err
 	}
 	if off < 0 || n <= 0 {
-		return pathError("allocate", f.name, syscall.EINVAL)
+		return f.Invalid("allocate")
 	}
 	f.node.size = max(f.node.size, off+n)
 	return nil
@@ -174,16 +167,16 @@ func (f *overlayFile) Truncate(size int64) error {
 		return err
 	}
 	if size < 0 {
-		return pathError("truncate", f.name, syscall.EINVAL)
+		return f.Invalid("truncate")
 	}
 	n := f.node
 	n.size = size
 	n.through = min(n.through, size)
 	for i, b := range n.blocks {
-		switch from := i * BlockSize; {
+		switch from := i * vfs.BlockSize; {
 		case from >= size:
 			delete(n.blocks, i)
-		case from+BlockSize > size:
+		case from+vfs.BlockSize > size:
 			clear(b[size-from:])
 		}
 	}
@@ -197,18 +190,18 @@ func (f *overlayFile) Size() (int64, error) {
 }
 
 // Map returns a copy, so later changes of the file do not appear in it.
-func (f *overlayFile) Map(size int64) (Mapping, error) {
+func (f *overlayFile) Map(size int64) (vfs.Mapping, error) {
 	err := f.enter("map")
 	defer f.fs.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	if size < 0 || size > f.node.size {
-		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.name, size, f.node.size, ErrFault)
+		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.Name(), size, f.node.size, vfs.ErrFault)
 	}
 	b := make([]byte, size)
 	if err := f.fs.read(f.node, b, 0); err != nil {
 		return nil, err
 	}
-	return bytesMapping{b: b}, nil
+	return vfs.BytesMapping(b), nil
 }

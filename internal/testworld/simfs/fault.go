@@ -1,4 +1,4 @@
-package vfs
+package simfs
 
 import (
 	"fmt"
@@ -6,7 +6,9 @@ import (
 	"runtime"
 	"strings"
 	"sync/atomic"
-	"syscall"
+
+	"peregrine/internal/base/machine"
+	"peregrine/internal/vfs"
 )
 
 // Op names a call of FS or File.
@@ -48,7 +50,7 @@ func (o Op) Syncs() bool {
 
 // Changes reports whether the call can change files or names.
 func (o Op) Changes() bool {
-	return o <= OpMkdir || o == OpLock || o >= OpWrite && o <= OpTruncate || o == OpSyncDir
+	return o <= OpMkdir || o == OpLock || (o >= OpWrite && o <= OpTruncate) || o == OpSyncDir
 }
 
 // A Call describes one call before it reaches the file system below.
@@ -61,14 +63,15 @@ type Call struct {
 }
 
 // Site returns the place in the code that made the call, as "file.go:line". It
-// skips this package. Site works only inside a Hook, and is slow.
+// skips this package and vfs. Site works only inside a Hook, and is slow.
 func (c Call) Site() string {
 	var pcs [32]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
 	below := false // the first frames belong to the hook itself
 	for {
 		frame, more := frames.Next()
-		own := strings.Contains(frame.File, "/vfs/") && !strings.HasSuffix(frame.File, "_test.go")
+		inFS := strings.Contains(frame.File, "/vfs/") || strings.Contains(frame.File, "/simfs/")
+		own := inFS && !strings.HasSuffix(frame.File, "_test.go")
 		if below && !own {
 			return fmt.Sprintf("%s:%d", frame.File[strings.LastIndexByte(frame.File, '/')+1:], frame.Line)
 		}
@@ -108,15 +111,13 @@ type Hook func(Call) Fault
 // Faulty passes calls to another file system, with the faults that its hook
 // returns.
 type Faulty struct {
-	virtualFS
-
-	below FS
+	below vfs.FS
 	hook  Hook
 	calls atomic.Int64
 }
 
 // NewFaulty returns a file system over below. hook may be nil.
-func NewFaulty(below FS, hook Hook) *Faulty { return &Faulty{below: below, hook: hook} }
+func NewFaulty(below vfs.FS, hook Hook) *Faulty { return &Faulty{below: below, hook: hook} }
 
 // Calls returns the number of calls so far.
 func (f *Faulty) Calls() int64 { return f.calls.Load() }
@@ -149,11 +150,11 @@ func (f *Faulty) do(c Call, run func(Fault) error, lose func()) error {
 		}
 		err := fmt.Errorf("vfs: %s %s: %w", c.Op, c.Name, fault.Err)
 		if c.Op.Syncs() {
-			err = syncFailed(err)
+			err = vfs.SyncFailed(err)
 		}
 		return err
 	}
-	skip := fault.Skip || fault.Crash && c.Op.Syncs()
+	skip := fault.Skip || (fault.Crash && c.Op.Syncs())
 	if !skip || c.Op == OpWriteSync {
 		if err := run(fault); err != nil {
 			return err
@@ -170,8 +171,8 @@ func (f *Faulty) do(c Call, run func(Fault) error, lose func()) error {
 	return err
 }
 
-// Open implements FS.
-func (f *Faulty) Open(name string, flag Flag) (file File, err error) {
+// Open implements vfs.FS.
+func (f *Faulty) Open(name string, flag vfs.Flag) (file vfs.File, err error) {
 	err = f.do(Call{Op: OpOpen, Name: name}, func(Fault) error {
 		file, err = f.below.Open(name, flag)
 		return err
@@ -186,28 +187,28 @@ func (f *Faulty) Open(name string, flag Flag) (file File, err error) {
 // skipped, so Skip makes them fail.
 func orEIO(err error) error {
 	if err == nil {
-		return fmt.Errorf("vfs: skipped: %w", syscall.EIO)
+		return fmt.Errorf("vfs: skipped: %w", machine.ErrIO)
 	}
 	return err
 }
 
-// Remove implements FS.
+// Remove implements vfs.FS.
 func (f *Faulty) Remove(name string) error {
 	return f.do(Call{Op: OpRemove, Name: name}, func(Fault) error { return f.below.Remove(name) }, nil)
 }
 
-// Rename implements FS.
+// Rename implements vfs.FS.
 func (f *Faulty) Rename(from, to string) error {
 	return f.do(Call{Op: OpRename, Name: from}, func(Fault) error { return f.below.Rename(from, to) }, nil)
 }
 
-// MkdirAll implements FS.
+// MkdirAll implements vfs.FS.
 func (f *Faulty) MkdirAll(dir string) error {
 	return f.do(Call{Op: OpMkdir, Name: dir}, func(Fault) error { return f.below.MkdirAll(dir) }, nil)
 }
 
-// List implements FS.
-func (f *Faulty) List(dir string) (entries []Entry, err error) {
+// List implements vfs.FS.
+func (f *Faulty) List(dir string) (entries []vfs.Entry, err error) {
 	err = f.do(Call{Op: OpList, Name: dir}, func(Fault) error {
 		entries, err = f.below.List(dir)
 		return err
@@ -218,8 +219,8 @@ func (f *Faulty) List(dir string) (entries []Entry, err error) {
 	return entries, nil
 }
 
-// Stat implements FS.
-func (f *Faulty) Stat(name string) (entry Entry, err error) {
+// Stat implements vfs.FS.
+func (f *Faulty) Stat(name string) (entry vfs.Entry, err error) {
 	err = f.do(Call{Op: OpStat, Name: name}, func(Fault) error {
 		entry, err = f.below.Stat(name)
 		return err
@@ -227,7 +228,7 @@ func (f *Faulty) Stat(name string) (entry Entry, err error) {
 	return entry, err
 }
 
-// SyncDir implements FS.
+// SyncDir implements vfs.FS.
 func (f *Faulty) SyncDir(dir string) error {
 	return f.do(Call{Op: OpSyncDir, Name: dir}, func(Fault) error { return f.below.SyncDir(dir) }, func() {
 		if m, ok := f.below.(*Mem); ok {
@@ -236,7 +237,7 @@ func (f *Faulty) SyncDir(dir string) error {
 	})
 }
 
-// Lock implements FS.
+// Lock implements vfs.FS.
 func (f *Faulty) Lock(name string) (lock io.Closer, err error) {
 	err = f.do(Call{Op: OpLock, Name: name}, func(Fault) error {
 		lock, err = f.below.Lock(name)
@@ -248,11 +249,17 @@ func (f *Faulty) Lock(name string) (lock io.Closer, err error) {
 	return lock, nil
 }
 
-// Space implements FS.
-func (f *Faulty) Space() (space Space, err error) {
+// Space implements vfs.FS.
+func (f *Faulty) Space() (space vfs.Space, err error) {
 	err = f.do(Call{Op: OpSpace, Name: "."}, func(Fault) error {
 		space, err = f.below.Space()
 		return err
 	}, nil)
 	return space, err
 }
+
+// Root implements vfs.FS. The file system is not a directory of the operating system.
+func (*Faulty) Root() string { return "" }
+
+// Stamp implements vfs.FS.
+func (*Faulty) Stamp(string) vfs.Stamp { return vfs.Stamp{} }

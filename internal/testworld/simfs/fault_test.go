@@ -1,8 +1,10 @@
-package vfs
+package simfs
 
 import (
 	"math/rand/v2"
 	"testing"
+
+	"peregrine/internal/vfs"
 )
 
 // A crash inside a call that syncs comes before the sync, which is made up for when the
@@ -10,14 +12,14 @@ import (
 func TestCrashOfCopyInCall(t *testing.T) {
 	mem := NewMem()
 	kept := func() string {
-		b, _ := ReadFile(mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), CrashOptions{}), "f", 10)
+		b, _ := vfs.ReadFile(mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), CrashOptions{}), "f", 10)
 		return string(b)
 	}
 	var within []string
 	fsys := NewFaulty(mem, func(c Call) Fault {
 		return Fault{Crash: true, After: func() error { within = append(within, kept()); return nil }}
 	})
-	f, err := fsys.Open("f", Write|Create)
+	f, err := fsys.Open("f", vfs.Write|vfs.Create)
 	if err != nil {
 		t.Fatal(err)
 	}

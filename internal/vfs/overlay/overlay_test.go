@@ -1,55 +1,55 @@
-package vfs
+package overlay
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
+
+	"peregrine/internal/testworld/seeds"
+	"peregrine/internal/testworld/simfs"
+	"peregrine/internal/vfs"
 )
 
 // Operations on an overlay have the same results as on the file system below, which stays unchanged.
 func TestOverlayLeavesWhatIsBelow(t *testing.T) {
-	below := NewMem()
+	below := simfs.NewMem()
 	must(t, below.MkdirAll("d"))
 	long := bytes.Repeat([]byte("0123456789"), 2000)
-	for name, content := range map[string][]byte{"d/written": long, "d/renamed": []byte("r"), "d/removed": []byte("x"), "d/same": long, "d/cut": long} {
-		must(t, WriteFile(below, name, content))
+	initial := map[string][]byte{"d/written": long, "d/renamed": []byte("r"), "d/removed": []byte("x"), "d/same": long, "d/cut": long}
+	for name, content := range initial {
+		must(t, vfs.WriteFile(below, name, content))
 	}
-	o, err := NewOverlay(below)
+	o, err := New(below)
 	must(t, err)
 	defer o.Close()
 
-	open := func(name string, flag Flag) File {
+	open := func(name string, flag vfs.Flag) vfs.File {
 		f, err := o.Open(name, flag)
 		must(t, err)
 		t.Cleanup(func() { f.Close() })
 		return f
 	}
-	write := func(f File, p string, off int64) {
+	write := func(f vfs.File, p string, off int64) {
 		_, err := f.WriteAt([]byte(p), off)
 		must(t, err)
 	}
-	f := open("d/written", Write)
-	write(f, "WW", BlockSize-1)
+	f := open("d/written", vfs.Write)
+	write(f, "WW", vfs.BlockSize-1)
 	write(f, "tail", int64(len(long)))
 	want := append(slices.Clone(long), "tail"...)
-	copy(want[BlockSize-1:], "WW")
+	copy(want[vfs.BlockSize-1:], "WW")
 	wantContent(t, o, "d/written", string(want))
-	write(open("d/same", Write), string(long[100:200]), 100)
-	cut := open("d/cut", Write)
+	write(open("d/same", vfs.Write), string(long[100:200]), 100)
+	cut := open("d/cut", vfs.Write)
 	must(t, cut.Truncate(5000))
 	must(t, cut.Truncate(9000))
 	wantContent(t, o, "d/cut", string(long[:5000])+string(make([]byte, 4000)))
 	must(t, o.MkdirAll("q"))
 	must(t, o.Rename("d/renamed", "q/renamed"))
 	must(t, o.Remove("d/removed"))
-	write(open("d/removed", Create), "anew", 0)
+	write(open("d/removed", vfs.Create), "anew", 0)
 	must(t, o.Rename("d", "e"))
 	must(t, o.Rename("e", "d"))
 
@@ -60,7 +60,7 @@ func TestOverlayLeavesWhatIsBelow(t *testing.T) {
 		{Name: "d/removed", From: "d/removed", Kind: Removed},
 		{Name: "d/removed", Kind: Created, Size: 4, Ranges: []Range{{0, 4}}},
 		{Name: "d/written", From: "d/written", Kind: Written, Size: int64(len(want)),
-			Ranges: []Range{{0, 2 * BlockSize}, {4 * BlockSize, int64(len(want))}}},
+			Ranges: []Range{{0, 2 * vfs.BlockSize}, {4 * vfs.BlockSize, int64(len(want))}}},
 		{Name: "q/renamed", From: "d/renamed", Kind: Renamed, Size: 1},
 	}
 	if fmt.Sprint(got) != fmt.Sprint(wantChanges) {
@@ -73,13 +73,13 @@ func TestOverlayLeavesWhatIsBelow(t *testing.T) {
 
 // Random calls answer alike on an overlay of some files and on a copy of them.
 func TestOverlayAgainstMem(t *testing.T) {
-	random := seeded(t)
+	random := rand.New(rand.NewPCG(seeds.Of(t, 1), 0))
 	for range 50 {
-		below := NewMem()
+		below := simfs.NewMem()
 		for i := range 3 {
-			must(t, WriteFile(below, fmt.Sprint(i), randomBytes(random, 3*BlockSize)))
+			must(t, vfs.WriteFile(below, fmt.Sprint(i), randomBytes(random, 3*vfs.BlockSize)))
 		}
-		o, err := NewOverlay(below)
+		o, err := New(below)
 		must(t, err)
 		plain := below.Clone()
 		for range 60 {
@@ -99,18 +99,18 @@ func randomBytes(random *rand.Rand, most int) []byte {
 	return b
 }
 
-func overlayStep(t *testing.T, random *rand.Rand, a, b FS) {
-	name, off, size := fmt.Sprint(random.IntN(3)), random.Int64N(3*BlockSize), random.Int64N(4*BlockSize)
-	data, op := randomBytes(random, 2*BlockSize), random.IntN(5)
+func overlayStep(t *testing.T, random *rand.Rand, a, b vfs.FS) {
+	name, off, size := fmt.Sprint(random.IntN(3)), random.Int64N(3*vfs.BlockSize), random.Int64N(4*vfs.BlockSize)
+	data, op := randomBytes(random, 2*vfs.BlockSize), random.IntN(5)
 	other := fmt.Sprint(random.IntN(3))
-	step := func(fsys FS) error {
+	step := func(fsys vfs.FS) error {
 		switch op {
 		case 0:
 			return fsys.Rename(name, other)
 		case 1:
 			return fsys.Remove(name)
 		}
-		f, err := fsys.Open(name, Create)
+		f, err := fsys.Open(name, vfs.Create)
 		if err != nil {
 			return err
 		}
@@ -130,53 +130,27 @@ func overlayStep(t *testing.T, random *rand.Rand, a, b FS) {
 	same(t, name, a, b)
 }
 
-func same(t *testing.T, name string, a, b FS) {
+func same(t *testing.T, name string, a, b vfs.FS) {
 	t.Helper()
-	x, errX := ReadFile(a, name, 1<<20)
-	y, errY := ReadFile(b, name, 1<<20)
+	x, errX := vfs.ReadFile(a, name, 1<<20)
+	y, errY := vfs.ReadFile(b, name, 1<<20)
 	if (errX == nil) != (errY == nil) || !bytes.Equal(x, y) {
 		t.Fatalf("%s differs: %d and %d bytes, %v, %v", name, len(x), len(y), errX, errY)
 	}
 }
 
-// A disk opened to read changes nothing and makes nothing.
-func TestReadOnly(t *testing.T) {
-	dir := t.TempDir()
-	if _, err := OpenDisk(filepath.Join(dir, "none"), DiskOptions{ReadOnly: true}); !errors.Is(err, fs.ErrNotExist) {
-		t.Fatalf("opened what is not there: %v", err)
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
-	writer, err := OpenDisk(dir, DiskOptions{})
+}
+
+func wantContent(t *testing.T, fsys vfs.FS, name, want string) {
+	t.Helper()
+	got, err := vfs.ReadFile(fsys, name, 1<<20)
 	must(t, err)
-	must(t, writer.MkdirAll("sub"))
-	must(t, WriteFile(writer, "a", []byte("content")))
-	if _, err := OpenDisk(filepath.Join(dir, "a"), DiskOptions{ReadOnly: true}); !errors.Is(err, syscall.ENOTDIR) {
-		t.Fatalf("opened a file as a disk: %v", err)
-	}
-	d, err := OpenDisk(dir, DiskOptions{ReadOnly: true})
-	must(t, err)
-	for _, flag := range []Flag{Write, Create, Create | Exclusive, Write | Direct} {
-		_, err := d.Open("a", flag)
-		wantIs(t, err, ErrReadOnly)
-	}
-	wantIs(t, d.Remove("a"), ErrReadOnly)
-	wantIs(t, d.Rename("a", "b"), ErrReadOnly)
-	wantIs(t, d.MkdirAll("sub"), ErrReadOnly)
-	wantContent(t, d, "a", "content")
-	_, err = d.Lock("LOCK")
-	wantIs(t, err, fs.ErrNotExist)
-	held, err := writer.Lock("LOCK")
-	must(t, err)
-	_, err = d.Lock("LOCK")
-	wantIs(t, err, ErrLocked)
-	must(t, held.Close())
-	mine, err := d.Lock("LOCK")
-	must(t, err)
-	_, err = writer.Lock("LOCK")
-	wantIs(t, err, ErrLocked)
-	must(t, mine.Close())
-	entries, err := os.ReadDir(dir)
-	must(t, err)
-	if len(entries) != 3 {
-		t.Errorf("entries %v", entries)
+	if string(got) != want {
+		t.Fatalf("%s holds %q, want %q", name, got, want)
 	}
 }

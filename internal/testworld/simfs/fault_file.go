@@ -1,10 +1,15 @@
-package vfs
+package simfs
+
+import "peregrine/internal/vfs"
 
 // faultyFile is an open file of a Faulty.
 type faultyFile struct {
-	File
+	vfs.File
 	fs *Faulty
 }
+
+// Simulated lets vfs.Share accept the file.
+func (*faultyFile) Simulated() {}
 
 func (f *faultyFile) do(op Op, off, n int64, run func(Fault) error) error {
 	return f.fs.do(Call{Op: op, Name: f.Name(), Off: off, Len: n}, run, func() {
@@ -23,7 +28,7 @@ func (f *faultyFile) part(p []byte, fault Fault) []byte {
 	}
 	short := min(fault.Short, int64(len(p)))
 	if f.Direct() {
-		short = AlignDown(short)
+		short = vfs.AlignDown(short)
 	}
 	return p[:short]
 }
@@ -82,7 +87,7 @@ func (f *faultyFile) Size() (size int64, err error) {
 	return size, err
 }
 
-func (f *faultyFile) Map(size int64) (mapping Mapping, err error) {
+func (f *faultyFile) Map(size int64) (mapping vfs.Mapping, err error) {
 	err = f.do(OpMap, 0, size, func(Fault) error {
 		mapping, err = f.File.Map(size)
 		return err

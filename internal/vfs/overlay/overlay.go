@@ -1,4 +1,4 @@
-package vfs
+package overlay
 
 import (
 	"fmt"
@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/memtree"
 )
 
 // An Overlay is a file system that starts with the content of another one and
@@ -14,14 +17,12 @@ import (
 // it, and Changes lists what the program would have changed. The Overlay lists
 // the tree below once, at the beginning; the tree must not change meanwhile.
 type Overlay struct {
-	virtualFS
-
-	below FS
+	below vfs.FS
 
 	mu    sync.Mutex // guards all fields below, and every layered
 	root  *layered
 	first map[string]*layered // files by their names at the beginning
-	locks lockTable
+	locks memtree.Locks
 }
 
 // layered is a file or directory of an Overlay. A file consists of the blocks
@@ -35,12 +36,12 @@ type layered struct {
 	below   string           // name of the file below; "": none
 	through int64            // length up to which the file below is visible
 	origin  int64            // original size of the file below
-	source  File             // the file below, opened when it is first needed
+	source  vfs.File         // the file below, opened when it is first needed
 }
 
-// NewOverlay lists the tree below and returns an overlay of it. Errors: the
+// New lists the tree below and returns an overlay of it. Errors: the
 // errors of List.
-func NewOverlay(below FS) (*Overlay, error) {
+func New(below vfs.FS) (*Overlay, error) {
 	o := &Overlay{below: below, root: newLayer(), first: map[string]*layered{}}
 	if err := o.scan(".", o.root); err != nil {
 		return nil, err
@@ -189,16 +190,16 @@ func (o *Overlay) differing(n *layered) (ranges []Range, err error) {
 		numbers = append(numbers, i)
 	}
 	slices.Sort(numbers)
-	was := Buffer(BlockSize)
+	was := vfs.Buffer(vfs.BlockSize)
 	for _, i := range numbers {
-		from, to := i*BlockSize, min((i+1)*BlockSize, n.size)
+		from, to := i*vfs.BlockSize, min((i+1)*vfs.BlockSize, n.size)
 		if from >= to {
 			continue
 		}
 		if n.below != "" {
 			clear(was)
 			if from < n.origin {
-				if err := o.readBelow(n, was[:min(BlockSize, n.origin-from)], from); err != nil {
+				if err := o.readBelow(n, was[:min(vfs.BlockSize, n.origin-from)], from); err != nil {
 					return nil, err
 				}
 			}
@@ -233,17 +234,17 @@ func (o *Overlay) readBelow(n *layered, p []byte, off int64) error {
 	return nil
 }
 
-func (n *layered) children() map[string]*layered { return n.names }
-func (n *layered) length() int64                 { return n.size }
+func (n *layered) Children() map[string]*layered { return n.names }
+func (n *layered) Length() int64                 { return n.size }
 
-// Open implements FS.
-func (o *Overlay) Open(name string, flag Flag) (File, error) {
-	if err := checkName("open", name); err != nil {
+// Open implements vfs.FS.
+func (o *Overlay) Open(name string, flag vfs.Flag) (vfs.File, error) {
+	if err := vfs.CheckName("open", name); err != nil {
 		return nil, err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	dir, n, err := toOpen(o.root, name, flag)
+	dir, n, err := memtree.ToOpen(o.root, name, flag)
 	if err != nil {
 		return nil, err
 	}
@@ -251,17 +252,17 @@ func (o *Overlay) Open(name string, flag Flag) (File, error) {
 		n = &layered{}
 		dir.names[path.Base(name)] = n
 	}
-	return &overlayFile{fs: o, node: n, name: name, flag: flag}, nil
+	return &overlayFile{fs: o, node: n, Handle: memtree.NewHandle(name, flag)}, nil
 }
 
-// Remove implements FS.
+// Remove implements vfs.FS.
 func (o *Overlay) Remove(name string) error {
-	if err := checkName("remove", name); err != nil {
+	if err := vfs.CheckName("remove", name); err != nil {
 		return err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	dir, err := toRemove(o.root, name)
+	dir, err := memtree.ToRemove(o.root, name)
 	if err != nil {
 		return err
 	}
@@ -269,16 +270,16 @@ func (o *Overlay) Remove(name string) error {
 	return nil
 }
 
-// Rename implements FS.
+// Rename implements vfs.FS.
 func (o *Overlay) Rename(from, to string) error {
 	for _, name := range []string{from, to} {
-		if err := checkName("rename", name); err != nil {
+		if err := vfs.CheckName("rename", name); err != nil {
 			return err
 		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	source, target, n, err := toRename(o.root, from, to)
+	source, target, n, err := memtree.ToRename(o.root, from, to)
 	if err != nil || n == nil {
 		return err
 	}
@@ -287,59 +288,65 @@ func (o *Overlay) Rename(from, to string) error {
 	return nil
 }
 
-// MkdirAll implements FS.
+// MkdirAll implements vfs.FS.
 func (o *Overlay) MkdirAll(dir string) error {
-	if err := checkName("mkdir", dir); err != nil || dir == "." {
+	if err := vfs.CheckName("mkdir", dir); err != nil || dir == "." {
 		return err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return makeAll(o.root, dir, func(parent *layered, name string) *layered {
+	return memtree.MakeAll(o.root, dir, func(parent *layered, name string) *layered {
 		made := newLayer()
 		parent.names[name] = made
 		return made
 	})
 }
 
-// List implements FS.
-func (o *Overlay) List(dir string) ([]Entry, error) {
-	if err := checkName("list", dir); err != nil {
+// List implements vfs.FS.
+func (o *Overlay) List(dir string) ([]vfs.Entry, error) {
+	if err := vfs.CheckName("list", dir); err != nil {
 		return nil, err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return entriesOf(o.root, dir)
+	return memtree.List(o.root, dir)
 }
 
-// Stat implements FS.
-func (o *Overlay) Stat(name string) (Entry, error) {
-	if err := checkName("stat", name); err != nil {
-		return Entry{}, err
+// Stat implements vfs.FS.
+func (o *Overlay) Stat(name string) (vfs.Entry, error) {
+	if err := vfs.CheckName("stat", name); err != nil {
+		return vfs.Entry{}, err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return statOf(o.root, name)
+	return memtree.Stat(o.root, name)
 }
 
-// SyncDir implements FS. An overlay has nothing to make durable.
+// SyncDir implements vfs.FS. An overlay has nothing to make durable.
 func (o *Overlay) SyncDir(dir string) error {
-	if err := checkName("syncdir", dir); err != nil {
+	if err := vfs.CheckName("syncdir", dir); err != nil {
 		return err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	_, err := directory("syncdir", o.root, dir)
+	_, err := memtree.Directory("syncdir", o.root, dir)
 	return err
 }
 
-// Lock implements FS. It does not lock the file below.
+// Lock implements vfs.FS. It does not lock the file below.
 func (o *Overlay) Lock(name string) (io.Closer, error) {
-	f, err := o.Open(name, Create)
+	f, err := o.Open(name, vfs.Create)
 	if err != nil {
 		return nil, err
 	}
-	return o.locks.take(f)
+	return o.locks.Take(f)
 }
 
-// Space implements FS. It returns the figures of the disk below.
-func (o *Overlay) Space() (Space, error) { return o.below.Space() }
+// Space implements vfs.FS. It returns the figures of the disk below.
+func (o *Overlay) Space() (vfs.Space, error) { return o.below.Space() }
+
+// Root implements vfs.FS. The file system is not a directory of the operating system.
+func (*Overlay) Root() string { return "" }
+
+// Stamp implements vfs.FS.
+func (*Overlay) Stamp(string) vfs.Stamp { return vfs.Stamp{} }

@@ -1,4 +1,4 @@
-package vfs
+package simfs
 
 import (
 	"fmt"
@@ -7,17 +7,18 @@ import (
 	"path"
 	"slices"
 	"sync"
+
+	"peregrine/internal/vfs"
+	"peregrine/internal/vfs/memtree"
 )
 
 // Mem is a file system in memory that distinguishes durable data from pending
 // changes; see Crash. The zero value is not usable; NewMem returns an empty
 // file system.
 type Mem struct {
-	virtualFS
-
 	mu      sync.Mutex // guards all fields below, and every node
 	root    *node
-	locks   lockTable
+	locks   memtree.Locks
 	crashed bool
 	sector  int64 // of files that are opened from now on
 }
@@ -67,33 +68,41 @@ func NewMem() *Mem {
 	return &Mem{root: newDir()}
 }
 
+// SetSector sets the Sector of the files that are opened from now on. A size that no device has means BlockSize.
+// The results of Clone and Crash begin with BlockSize again, like a copy on another device.
+func (m *Mem) SetSector(size int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.sector = size
+}
+
 // enter locks m. It returns an error if m has crashed or the name is invalid.
 func (m *Mem) enter(op, name string) error {
-	if err := checkName(op, name); err != nil {
+	if err := vfs.CheckName(op, name); err != nil {
 		m.mu.Lock()
 		return err
 	}
 	m.mu.Lock()
 	if m.crashed {
-		return fmt.Errorf("vfs: %s %s: %w", op, name, ErrCrashed)
+		return fmt.Errorf("vfs: %s %s: %w", op, name, vfs.ErrCrashed)
 	}
 	return nil
 }
 
 // find returns the node of a name, or nil.
-func (m *Mem) find(name string) *node { return lookUp(m.root, name) }
+func (m *Mem) find(name string) *node { return memtree.LookUp(m.root, name) }
 
-func (n *node) children() map[string]*node { return n.names }
-func (n *node) length() int64              { return n.data.size }
+func (n *node) Children() map[string]*node { return n.names }
+func (n *node) Length() int64              { return n.data.size }
 
-// Open implements FS.
-func (m *Mem) Open(name string, flag Flag) (File, error) {
+// Open implements vfs.FS.
+func (m *Mem) Open(name string, flag vfs.Flag) (vfs.File, error) {
 	err := m.enter("open", name)
 	defer m.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	dir, n, err := toOpen(m.root, name, flag)
+	dir, n, err := memtree.ToOpen(m.root, name, flag)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +110,7 @@ func (m *Mem) Open(name string, flag Flag) (File, error) {
 		n = &node{}
 		dir.change(nameChange{name: path.Base(name), node: n})
 	}
-	return &memFile{fs: m, unit: m.sector, node: n, name: name, flag: flag}, nil
+	return &memFile{fs: m, unit: m.sector, node: n, Handle: memtree.NewHandle(name, flag)}, nil
 }
 
 // change applies and records a change of names.
@@ -119,14 +128,14 @@ func (c nameChange) apply(names map[string]*node) {
 	}
 }
 
-// Remove implements FS.
+// Remove implements vfs.FS.
 func (m *Mem) Remove(name string) error {
 	err := m.enter("remove", name)
 	defer m.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	dir, err := toRemove(m.root, name)
+	dir, err := memtree.ToRemove(m.root, name)
 	if err != nil {
 		return err
 	}
@@ -134,9 +143,9 @@ func (m *Mem) Remove(name string) error {
 	return nil
 }
 
-// Rename implements FS. A renaming across directories is atomic too.
+// Rename implements vfs.FS. A renaming across directories is atomic too.
 func (m *Mem) Rename(from, to string) error {
-	if err := checkName("rename", to); err != nil {
+	if err := vfs.CheckName("rename", to); err != nil {
 		return err
 	}
 	err := m.enter("rename", from)
@@ -144,7 +153,7 @@ func (m *Mem) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	source, target, n, err := toRename(m.root, from, to)
+	source, target, n, err := memtree.ToRename(m.root, from, to)
 	if err != nil || n == nil {
 		return err
 	}
@@ -158,41 +167,41 @@ func (m *Mem) Rename(from, to string) error {
 	return nil
 }
 
-// MkdirAll implements FS.
+// MkdirAll implements vfs.FS.
 func (m *Mem) MkdirAll(dir string) error {
 	err := m.enter("mkdir", dir)
 	defer m.mu.Unlock()
 	if err != nil || dir == "." {
 		return err
 	}
-	return makeAll(m.root, dir, func(parent *node, name string) *node {
+	return memtree.MakeAll(m.root, dir, func(parent *node, name string) *node {
 		made := newDir()
 		parent.change(nameChange{name: name, node: made})
 		return made
 	})
 }
 
-// List implements FS.
-func (m *Mem) List(dir string) ([]Entry, error) {
+// List implements vfs.FS.
+func (m *Mem) List(dir string) ([]vfs.Entry, error) {
 	err := m.enter("list", dir)
 	defer m.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	return entriesOf(m.root, dir)
+	return memtree.List(m.root, dir)
 }
 
-// Stat implements FS.
-func (m *Mem) Stat(name string) (Entry, error) {
+// Stat implements vfs.FS.
+func (m *Mem) Stat(name string) (vfs.Entry, error) {
 	err := m.enter("stat", name)
 	defer m.mu.Unlock()
 	if err != nil {
-		return Entry{}, err
+		return vfs.Entry{}, err
 	}
-	return statOf(m.root, name)
+	return memtree.Stat(m.root, name)
 }
 
-// SyncDir implements FS.
+// SyncDir implements vfs.FS.
 func (m *Mem) SyncDir(dir string) error {
 	err := m.enter("syncdir", dir)
 	defer m.mu.Unlock()
@@ -201,7 +210,7 @@ func (m *Mem) SyncDir(dir string) error {
 	}
 	n := m.find(dir)
 	if n == nil || !n.dir {
-		return pathError("syncdir", dir, fs.ErrNotExist)
+		return vfs.PathError("syncdir", dir, fs.ErrNotExist)
 	}
 	n.syncNames()
 	return nil
@@ -231,18 +240,24 @@ func (c nameChange) touches(name string) bool {
 	return name != "" && (c.name == name || c.gone == name)
 }
 
-// Lock implements FS.
+// Lock implements vfs.FS.
 func (m *Mem) Lock(name string) (io.Closer, error) {
-	f, err := m.Open(name, Create)
+	f, err := m.Open(name, vfs.Create)
 	if err != nil {
 		return nil, err
 	}
-	return m.locks.take(f)
+	return m.locks.Take(f)
 }
 
-// Space implements FS. It always returns 1 TiB.
-func (m *Mem) Space() (Space, error) {
+// Space implements vfs.FS. It always returns 1 TiB.
+func (m *Mem) Space() (vfs.Space, error) {
 	err := m.enter("space", ".")
 	defer m.mu.Unlock()
-	return Space{Total: 1 << 40, Free: 1 << 40}, err
+	return vfs.Space{Total: 1 << 40, Free: 1 << 40}, err
 }
+
+// Root implements vfs.FS. The file system is not a directory of the operating system.
+func (*Mem) Root() string { return "" }
+
+// Stamp implements vfs.FS.
+func (*Mem) Stamp(string) vfs.Stamp { return vfs.Stamp{} }
