@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"peregrine/internal/config/grammar"
+	"peregrine/sublist"
 )
 
 // Names of the accounts that need no configuration.
@@ -238,7 +239,7 @@ func (r *reader) traceDest(k key, t *MsgTrace) {
 	switch {
 	case k.Kind != grammar.String:
 		r.errorf(k.Value, "Field %q should be a string, got %s", k.name, k.Kind)
-	case !isLiteral(k.Str):
+	case !sublist.IsValidPublishSubject(k.Str):
 		r.errorf(k.Value, "Trace destination %q is not valid", k.Str)
 	default:
 		t.Dest = k.Str

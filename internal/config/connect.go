@@ -120,7 +120,7 @@ func (r *reader) connectExport(at *grammar.Value, accounts map[string]*exchange,
 		switch {
 		case o.NoSystemAccount:
 			r.errorf(at, "Error adding service latency sampling for %q: %v", x.Subject, errNoSystem)
-		case !isLiteral(l.Subject) || e.services.Find(l.Subject) != nil:
+		case !sublist.IsValidPublishSubject(l.Subject) || e.services.Find(l.Subject) != nil:
 			r.errorf(at, "Error adding service latency sampling for %q on subject %q: %v", x.Subject, l.Subject, errLatency)
 		case x.Response != "singleton":
 			r.errorf(at, "Error adding service latency sampling for %q on subject %q: %v", x.Subject, l.Subject, errLatencyType)
@@ -165,11 +165,11 @@ func (r *reader) connectImport(at *grammar.Value, accounts map[string]*exchange,
 // takeStream connects the import of a stream.
 func (a *exchange) takeStream(other *exchange, m *Import) error {
 	from, to := m.Subject, m.To
-	if !validSubject(from) || !other.streams.Find(from).allows(a.name, from) {
+	if !sublist.IsValidSubject(from) || !other.streams.Find(from).allows(a.name, from) {
 		return errStreamAuth
 	}
 	if m.Prefix != "" {
-		if isWild(m.Prefix) {
+		if sublist.HasWildcard(m.Prefix) {
 			return errPrefix
 		}
 		to = strings.TrimSuffix(m.Prefix, ".") + "." + from
@@ -180,8 +180,8 @@ func (a *exchange) takeStream(other *exchange, m *Import) error {
 			return errCycle
 		}
 	}
-	if isWild(from) && to != from {
-		if err := checkTransform(from, toPlaceholders(to), true); err != nil {
+	if sublist.HasWildcard(from) && to != from {
+		if _, err := transform.NewStrict(from, transform.WithPlaceholders(to)); err != nil {
 			return fmt.Errorf("failed to create mapping transform for stream import subject from %q to %q: %w", from, to, err)
 		}
 		to = toWildcards(to)
@@ -228,14 +228,14 @@ func (e *exchange) cycle(service bool, subject string, visited map[string]bool) 
 // from go to the subject to of the other account.
 func (a *exchange) askService(other *exchange, m *Import) error {
 	from, to := m.To, m.Subject
-	if !validSubject(from) || !validSubject(to) {
+	if !sublist.IsValidSubject(from) || !sublist.IsValidSubject(to) {
 		return errExportSubject
 	}
 	if !other.services.Find(to).allows(a.name, to) {
 		return errServiceAuth
 	}
 	local := from
-	if isWild(to) {
+	if sublist.HasWildcard(to) {
 		local = toWildcards(from)
 	}
 	if other.cycle(true, local, map[string]bool{a.name: true}) {
@@ -244,9 +244,9 @@ func (a *exchange) askService(other *exchange, m *Import) error {
 	if earlier, twice := a.linked[linkKey{true, other, from}]; twice {
 		return fmt.Errorf("duplicate service import subject %q, previously used in import for account %q, subject %q", from, other.name, earlier)
 	}
-	if isWild(to) && to != from {
+	if sublist.HasWildcard(to) && to != from {
 		to = toWildcards(to)
-		if err := checkTransform(to, toPlaceholders(from), true); err != nil {
+		if _, err := transform.NewStrict(to, transform.WithPlaceholders(from)); err != nil {
 			return fmt.Errorf("failed to create mapping transform for service import subject from %q to %q: %w", from, to, err)
 		}
 		from = toWildcards(from)
@@ -256,29 +256,9 @@ func (a *exchange) askService(other *exchange, m *Import) error {
 	return nil
 }
 
-// toPlaceholders turns the partial wildcards of a subject into $1, $2 and so on.
-func toPlaceholders(subject string) string {
-	tokens := strings.Split(subject, ".")
-	n := 0
-	for i, token := range tokens {
-		if token == "*" {
-			n++
-			tokens[i] = fmt.Sprintf("$%d", n)
-		}
-	}
-	return strings.Join(tokens, ".")
-}
-
 // toWildcards turns placeholders for wildcards, such as $1, into partial
 // wildcards.
 func toWildcards(subject string) string {
-	tokens := strings.Split(subject, ".")
-	for i, token := range tokens {
-		if len(token) > 1 && token[0] == '$' && token[1] >= '1' && token[1] <= '9' {
-			tokens[i] = "*"
-		} else if f, err := parsePlaceholder(token); err == nil && isFunction(token) && f.name == "wildcard" {
-			tokens[i] = "*"
-		}
-	}
-	return strings.Join(tokens, ".")
+	pattern, _ := transform.WithWildcards(subject)
+	return pattern
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"peregrine/internal/config/grammar"
+	"peregrine/sublist"
 )
 
 // JetStream has the options of JetStream.
@@ -429,7 +430,7 @@ func (o *Options) checkJetStream() error {
 		return nil
 	}
 	if j.Domain != "" {
-		if subject := "$JS." + j.Domain + ".API.>"; !validSubject(subject) {
+		if subject := "$JS." + j.Domain + ".API.>"; !sublist.IsValidSubject(subject) {
 			return fmt.Errorf("invalid domain name: derived %q is not a valid subject", subject)
 		}
 		if strings.ContainsAny(j.Domain, " \t\r\n\f.*>") {
@@ -481,7 +482,7 @@ func (o *Options) checkDefaultDomain() error {
 			return fmt.Errorf("in non operator mode, `default_js_domain` references non existing account %q", name)
 		case name == o.systemAccount():
 			return fmt.Errorf("system account %q can not be in default_js_domain", name)
-		case domain != "" && !validSubject("$JS."+domain+".API.>"), slices.Contains(reservedDomains, domain):
+		case domain != "" && !sublist.IsValidSubject("$JS."+domain+".API.>"), slices.Contains(reservedDomains, domain):
 			return fmt.Errorf("default_js_domain contains account %q with invalid domain name %q", name, domain)
 		}
 	}

@@ -1,13 +1,12 @@
 package config
 
 import (
-	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
 	"peregrine/internal/config/grammar"
+	"peregrine/sublist"
 	"peregrine/sublist/transform"
 )
 
@@ -34,7 +33,7 @@ func (r *reader) mappings(v *grammar.Value, account string) []Mapping {
 	}
 	var all []Mapping
 	for source, e := range t.All() {
-		if !validSubject(source) {
+		if !sublist.IsValidSubject(source) {
 			r.errorf(v, "Subject %q is not a valid subject", source)
 			continue
 		}
@@ -130,20 +129,6 @@ var destinationBlock = block[*destination]{
 	},
 }
 
-// Errors of mappings.
-var (
-	errBadSubject   = errors.New("invalid subject")
-	errDestination  = "invalid mapping destination: "
-	errTransform    = errors.New(errDestination + "invalid transform")
-	errFunction     = errors.New(errDestination + "unknown function")
-	errIndex        = errors.New(errDestination + "wildcard index out of range")
-	errFewArgs      = errors.New(errDestination + "not enough arguments passed to the function")
-	errManyArgs     = errors.New(errDestination + "too many arguments passed to the function")
-	errBadArg       = errors.New(errDestination + "function argument is invalid or in the wrong format")
-	errImportOnly   = errors.New(errDestination + "the only mapping function allowed for import transforms is {{Wildcard()}}")
-	errAllWildcards = errors.New(errDestination + "not using all of the token wildcard(s)")
-)
-
 // checkMapping returns an error if the parts of a mapping contradict each other. It
 // also replaces functions that stand for the account's name.
 func checkMapping(m *Mapping, account string) error {
@@ -164,188 +149,11 @@ func checkMapping(m *Mapping, account string) error {
 		}
 		seen[d.Subject] = true
 		if total[d.Cluster] += int(d.Weight); total[d.Cluster] > 100 {
-			return errors.New("total weight needs to be <= 100")
+			return transform.ErrTotalWeight
 		}
-		if err := checkDestination(d.Subject); err != nil {
-			return err
-		}
-		if err := checkTransform(m.Source, d.Subject, false); err != nil {
+		if err := transform.Validate(m.Source, d.Subject); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// checkDestination returns an error for tokens that a destination cannot have.
-func checkDestination(dest string) error {
-	if dest == "" {
-		return nil
-	}
-	full := false
-	for token := range strings.SplitSeq(dest, ".") {
-		switch {
-		case token == "" && full, token == "":
-			return errTransform
-		case full:
-			return fmt.Errorf("%w in %s", errTransform, token)
-		case isFunction(token):
-			if functionName().FindString(token) == "" {
-				return fmt.Errorf("%w in %s", errFunction, token)
-			}
-		case token == ">":
-			full = true
-		case strings.ContainsAny(token, "\t\n\f\r "):
-			return errTransform
-		}
-	}
-	return nil
-}
-
-// checkTransform returns an error if subjects that match source cannot be
-// transformed into dest. Imports need reversible transforms; reversible asks
-// for one.
-func checkTransform(source, dest string, reversible bool) error {
-	if dest == "" {
-		return nil
-	}
-	if source == "" {
-		source = ">"
-	}
-	partials := count(source, "*")
-	if !hasTokens(source) || !hasTokens(dest) || count(dest, "*") > 0 || count(source, ">") != count(dest, ">") {
-		return errBadSubject
-	}
-	wild := partials > 0 || count(source, ">") > 0
-	used := 0
-	for token := range strings.SplitSeq(dest, ".") {
-		f, err := parsePlaceholder(token)
-		if err != nil {
-			return fmt.Errorf("%w in %s", err, token)
-		}
-		switch {
-		case f.name == "":
-		case !wild && f.name != "random" && f.name != "partition":
-			return fmt.Errorf("%w in %s", errIndex, token)
-		case reversible && f.name != "wildcard":
-			return fmt.Errorf("%w in %s", errImportOnly, token)
-		case wild:
-			used += len(f.indexes)
-			for _, i := range f.indexes {
-				if i > partials {
-					return fmt.Errorf("%w in %s: [%d]", errIndex, token, i)
-				}
-			}
-		}
-	}
-	if reversible && used < partials {
-		return fmt.Errorf("%w in %s", errAllWildcards, dest)
-	}
-	return nil
-}
-
-func count(subject, want string) (n int) {
-	for token := range strings.SplitSeq(subject, ".") {
-		if token == want {
-			n++
-		}
-	}
-	return n
-}
-
-func isFunction(token string) bool {
-	return len(token) > 4 && strings.HasPrefix(token, "{{") && strings.HasSuffix(token, "}}")
-}
-
-// functionName finds the name of a function in a token. The first letter of
-// each word in the name may be a capital or a small letter.
-var functionName = pattern(`{{\s*([pP]artition|[wW]ildcard|[sS]plit[fF]rom[lL]eft|[sS]plit[fF]rom[rR]ight|` +
-	`[sS]lice[fF]rom[lL]eft|[sS]lice[fF]rom[rR]ight|[sS]plit|[lL]eft|[rR]ight|[rR]andom)\s*\((.*)\)\s*}}`)
-
-var argumentEnd = pattern(`,\s*`)
-
-// placeholder is a token of a destination that takes parts of the source.
-type placeholder struct {
-	name    string // in small letters; "" for a literal token
-	indexes []int  // numbers of the source's wildcards, from 1
-}
-
-// parsePlaceholder reads a token of a destination.
-func parsePlaceholder(token string) (placeholder, error) {
-	if digits, ok := strings.CutPrefix(token, "$"); ok && digits != "" {
-		n, err := strconv.Atoi(digits)
-		if err != nil {
-			return placeholder{}, nil
-		}
-		return placeholder{"wildcard", []int{n}}, nil
-	}
-	if !isFunction(token) {
-		return placeholder{}, nil
-	}
-	found := functionName().FindStringSubmatch(token)
-	if found == nil {
-		return placeholder{}, errFunction
-	}
-	f := placeholder{name: strings.ToLower(found[1])}
-	args := argumentEnd().Split(found[2], -1)
-	var err error
-	switch f.name {
-	case "wildcard":
-		if args[0] == "" && len(args) == 1 {
-			return f, errFewArgs
-		}
-		f.indexes, err = numbers(args, 1, 1)
-	case "partition":
-		f.indexes, err = numbers(args, 1, len(args))
-		if err == nil {
-			if f.indexes[0] > math.MaxInt32 {
-				return f, errBadArg
-			}
-			f.indexes = f.indexes[1:]
-		}
-	case "random":
-		if len(args) != 1 {
-			return f, errFewArgs
-		}
-		if _, err = numbers(args, 1, 1); err != nil {
-			return f, err
-		}
-	case "split":
-		if len(args) < 2 {
-			return f, errFewArgs
-		}
-		if len(args) > 2 {
-			return f, errManyArgs
-		}
-		if f.indexes, err = numbers(args[:1], 1, 1); err == nil && strings.ContainsAny(args[1], " .") {
-			err = errBadArg
-		}
-	default:
-		if f.indexes, err = numbers(args, 2, 2); err == nil {
-			if n := f.indexes[1]; n > math.MaxInt32 || n < math.MinInt32 {
-				return f, errBadArg
-			}
-			f.indexes = f.indexes[:1]
-		}
-	}
-	return f, err
-}
-
-// numbers parses the arguments of a function. There must be at least fewest and
-// at most most.
-func numbers(args []string, fewest, most int) ([]int, error) {
-	switch {
-	case len(args) < fewest:
-		return nil, errFewArgs
-	case len(args) > most:
-		return nil, errManyArgs
-	}
-	all := make([]int, len(args))
-	for i, arg := range args {
-		n, err := strconv.Atoi(strings.Trim(arg, " "))
-		if err != nil {
-			return nil, errBadArg
-		}
-		all[i] = n
-	}
-	return all, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/internal/config/grammar"
+	"peregrine/sublist"
 )
 
 // Permissions limit the subjects of a user. Absent parts allow all subjects.
@@ -171,16 +172,16 @@ func (r *reader) subjects(v *grammar.Value, queues bool) ([]string, bool) {
 // queue group may follow each subject.
 func checkSubjects(subjects []string, queues bool) error {
 	for _, s := range subjects {
-		if validSubject(s) {
+		if sublist.IsValidSubject(s) {
 			continue
 		}
 		parts := strings.Fields(s)
 		switch {
 		case !queues || len(parts) != 2:
 			return fmt.Errorf("subject %q is not a valid subject", s)
-		case !validSubject(parts[0]):
+		case !sublist.IsValidSubject(parts[0]):
 			return fmt.Errorf("subject %q is not a valid subject", parts[0])
-		case !validSubject(parts[1]):
+		case !sublist.IsValidSubject(parts[1]):
 			return fmt.Errorf("queue %q is not a valid queue", parts[1])
 		}
 	}
