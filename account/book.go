@@ -133,18 +133,6 @@ func (b *Book) Keep(from *Book, keep func(name string) bool) {
 	b.connect(names, nil)
 }
 
-// Remove deletes accounts. Imports from them become problems.
-func (b *Book) Remove(names ...string) []*Problem {
-	for _, name := range names {
-		if p := b.accounts[name]; p != nil {
-			b.forgetImports(p)
-			delete(b.accounts, name)
-		}
-	}
-	b.order = slices.DeleteFunc(b.order, func(name string) bool { return b.accounts[name] == nil })
-	return b.connect(names, nil)
-}
-
 // Links returns the connections of an account, or nil if it does not exist.
 func (b *Book) Links(name string) *Links {
 	if p := b.accounts[name]; p != nil {

@@ -402,3 +402,15 @@ func TestTheSearchForCyclesFindsTheImportOfASubject(t *testing.T) {
 		}
 	}
 }
+
+// Remove deletes accounts. Imports from them become problems.
+func (b *Book) Remove(names ...string) []*Problem {
+	for _, name := range names {
+		if p := b.accounts[name]; p != nil {
+			b.forgetImports(p)
+			delete(b.accounts, name)
+		}
+	}
+	b.order = slices.DeleteFunc(b.order, func(name string) bool { return b.accounts[name] == nil })
+	return b.connect(names, nil)
+}

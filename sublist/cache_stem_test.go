@@ -155,22 +155,6 @@ func TestSweepReleasesSubscribersOfStems(t *testing.T) {
 	}
 }
 
-// A family must not keep the list of an account that is gone.
-func TestForgetDropsTheFamily(t *testing.T) {
-	l, c, s := New[sub](Options{}), NewCache[sub](CacheOptions{}), &sub{subject: "ack.of.stream.*.*"}
-	if err := s.insertInto(l); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 4 * stemSample {
-		c.MatchInto(l, fmt.Appendf(nil, "ack.of.stream.%d.1", i), new(Result[sub]))
-	}
-	learned := coreOf(c).family.list != nil
-	c.Forget(l)
-	if kept := coreOf(c).family.list != nil; !learned || kept {
-		t.Errorf("the family was learned: %t, and is kept: %t", learned, kept)
-	}
-}
-
 // In a cluster, each acknowledgement has a new subject and matches two patterns.
 func TestFamilyOfTwoPatternsNeedsFewLines(t *testing.T) {
 	l := New[sub](Options{})

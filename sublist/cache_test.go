@@ -151,11 +151,7 @@ func TestCacheBounds(t *testing.T) {
 	if c.Match(big, []byte("big")) != first || coreOf(c).pointers != 5000 {
 		t.Errorf("large result not kept, %d pointers", coreOf(c).pointers)
 	}
-	c.Forget(big)
 	checkCache(t, c)
-	if coreOf(c).pointers != 0 {
-		t.Errorf("%d pointers left", coreOf(c).pointers)
-	}
 }
 
 func TestPickIsWeighted(t *testing.T) {

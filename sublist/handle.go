@@ -115,9 +115,3 @@ func cacheNote(h cacheHandle) *uint32 {
 
 //go:noinline
 func cacheSweep(h *cacheHandle, n int) { cacheAt(h).sweep(n) }
-
-//go:noinline
-func cacheForget(h *cacheHandle, l listHandle) { cacheAt(h).forget((*list)(l)) }
-
-//go:noinline
-func cacheStats(h *cacheHandle) CacheStats { return cacheAt(h).stats() }

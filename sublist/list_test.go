@@ -218,10 +218,6 @@ func TestRandomOps(t *testing.T) {
 		if st := c.Stats(); st.Pointers != 0 {
 			t.Fatalf("cache of an empty list holds %d pointers", st.Pointers)
 		}
-		c.Forget(l)
-		if st := c.Stats(); st.Entries != 0 {
-			t.Fatalf("forgotten list has %d entries", st.Entries)
-		}
 	}
 }
 

@@ -52,12 +52,6 @@ func (c *Cache[T]) Fetch(l *List[T], n int, subject func(i int) []byte) {
 // releases subscribers that have ended, and the memory of a cache that is hardly used.
 func (c *Cache[T]) Sweep(n int) { cacheSweep(&c.core, n) }
 
-// Forget drops all results of l, a list that is no longer used.
-func (c *Cache[T]) Forget(l *List[T]) { cacheForget(&c.core, l.core) }
-
-// Stats examines every line, so it is not for hot paths.
-func (c *Cache[T]) Stats() CacheStats { return cacheStats(&c.core) }
-
 // Siblings are subjects of three tokens that differ in the last one and have the same receivers,
 // such as the reply subjects of one client.
 type Siblings[T any] struct {

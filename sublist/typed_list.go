@@ -80,9 +80,6 @@ func (l *List[T]) WithKey(key uint64, sub *T) iter.Seq[string] {
 	return func(yield func(string) bool) { listWithKey(l.core, key, unsafe.Pointer(sub), yield) }
 }
 
-// Count returns the number of subscriptions.
-func (l *List[T]) Count() int { return l.Stats().Subscriptions }
-
 // Stats adds the counters of all shards. If writers are busy, the counters are from
 // slightly different moments.
 func (l *List[T]) Stats() Stats { return listStats(l.core) }

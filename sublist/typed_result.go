@@ -9,9 +9,6 @@ type Result[T any] struct {
 	Groups []Group[T]
 }
 
-// Empty reports whether there are no receivers.
-func (r *Result[T]) Empty() bool { return len(r.Plain) == 0 && len(r.Groups) == 0 }
-
 // Group is a queue group. One of its members receives the message.
 type Group[T any] struct {
 	Name    string

@@ -236,14 +236,6 @@ func (s *Store) Load(key string) (string, error) {
 	return token, nil
 }
 
-// Save stores a token, however old, and reports whether that changed anything. If it
-// returns no error, the token is on disk.
-func (s *Store) Save(key, token string) (changed bool, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.save(key, token)
-}
-
 // save is Save for callers that hold the lock.
 func (s *Store) save(key, token string) (changed bool, err error) {
 	name := fileOf(key)
@@ -287,14 +279,6 @@ func (s *Store) makeRoom() error {
 	}
 	s.untrack(oldest)
 	return nil
-}
-
-// Delete deletes a token and reports whether there was one. If it returns no error,
-// the token does not return after a power cut. It may return true and an error.
-func (s *Store) Delete(key string) (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.delete(key)
 }
 
 // discard renames or removes the file of a deleted token.

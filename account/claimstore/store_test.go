@@ -392,3 +392,19 @@ func TestClosedStore(t *testing.T) {
 		t.Error("the folder is there again")
 	}
 }
+
+// Save stores a token, however old, and reports whether that changed anything. If it
+// returns no error, the token is on disk.
+func (s *Store) Save(key, token string) (changed bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.save(key, token)
+}
+
+// Delete deletes a token and reports whether there was one. If it returns no error,
+// the token does not return after a power cut. It may return true and an error.
+func (s *Store) Delete(key string) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.delete(key)
+}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"crypto/x509"
 	"errors"
 	"slices"
 	"strings"
@@ -325,4 +326,15 @@ func TestShowHasTheStoreDirOfTheBlock(t *testing.T) {
 	if o.Show(&shown, false); !strings.Contains(shown.String(), `store_dir: "/data"  # n.conf:1:`) {
 		t.Errorf("shown as\n%s", &shown)
 	}
+}
+
+// Authorities returns the certificates of the CA file. nil selects the
+// authorities of the machine.
+func (t *TLS) Authorities() *x509.CertPool {
+	if t.authorities == nil {
+		return nil
+	}
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(t.authorities)
+	return pool
 }

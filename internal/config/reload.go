@@ -20,14 +20,6 @@ type Change struct {
 // Changes are all changes of a reload, in the order of the table.
 type Changes []Change
 
-// Has reports whether the option with the given path changes, or an option
-// inside it.
-func (c Changes) Has(path string) bool {
-	return slices.ContainsFunc(c, func(one Change) bool {
-		return one.Path == path || strings.HasPrefix(one.Path, path+".")
-	})
-}
-
 // Need reports whether taker has to apply any of the changes.
 func (c Changes) Need(taker Taker) bool {
 	return slices.ContainsFunc(c, func(one Change) bool { return one.Taken == taker })

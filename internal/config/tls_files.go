@@ -132,17 +132,6 @@ func (t *TLS) Certificates() ([]tls.Certificate, error) {
 	return all, nil
 }
 
-// Authorities returns the certificates of the CA file. nil selects the
-// authorities of the machine.
-func (t *TLS) Authorities() *x509.CertPool {
-	if t.authorities == nil {
-		return nil
-	}
-	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(t.authorities)
-	return pool
-}
-
 // AuthorityList returns the certificates of the CA file, or nil without such a
 // file.
 func (t *TLS) AuthorityList() []*x509.Certificate { return certificatesIn(t.authorities) }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"peregrine/sublist"
 )
 
 // connz is the body of /connz. The fields have nats-server's order.
@@ -219,7 +221,7 @@ func (r *connzRequest) excludes(c *Conn) bool {
 		r.User != "" && c.User != r.User ||
 		r.Account != "" && cmp.Or(c.Account, globalAccount) != r.Account ||
 		r.MQTTClient != "" && c.MQTTClient != r.MQTTClient ||
-		r.FilterSubject != "" && c.Closed.IsZero() && !slices.ContainsFunc(c.Subs, func(s Sub) bool { return collide(r.FilterSubject, s.Subject) })
+		r.FilterSubject != "" && c.Closed.IsZero() && !slices.ContainsFunc(c.Subs, func(s Sub) bool { return sublist.SubjectsCollide(r.FilterSubject, s.Subject) })
 }
 
 // newConnInfo returns what all kinds of connections show.

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"peregrine/sublist"
 )
 
 // fakeServer is a source with fixed answers.
@@ -500,8 +502,8 @@ func TestRTTText(t *testing.T) {
 func TestCollide(t *testing.T) {
 	check := func(a, b string, want bool) {
 		t.Helper()
-		if collide(a, b) != want || collide(b, a) != want {
-			t.Errorf("collide(%q, %q) is not %v both ways", a, b, want)
+		if sublist.SubjectsCollide(a, b) != want || sublist.SubjectsCollide(b, a) != want {
+			t.Errorf("sublist.SubjectsCollide(%q, %q) is not %v both ways", a, b, want)
 		}
 	}
 	check("a.b", "a.b", true)

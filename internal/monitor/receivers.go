@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"peregrine/internal/seams/survey"
+	"peregrine/sublist"
 	"peregrine/sublist/transform"
 )
 
@@ -27,7 +28,8 @@ func (s *search) add(r survey.Receiver) {
 	if !mapped {
 		subjects = []string{s.subject}
 	}
-	if (s.account == "" || s.account == r.Account) && slices.ContainsFunc(subjects, func(x string) bool { return collide(r.Subject, x) }) {
+	collides := func(x string) bool { return sublist.SubjectsCollide(r.Subject, x) }
+	if (s.account == "" || s.account == r.Account) && slices.ContainsFunc(subjects, collides) {
 		r.Account = cmp.Or(s.names[r.Account], r.Account)
 		s.found = append(s.found, r)
 	}
@@ -36,7 +38,7 @@ func (s *search) add(r survey.Receiver) {
 // Receivers implements sample.Source. It applies the mappings of each account. It names an import, but does not follow
 // it. Permissions of receivers are not applied.
 func (s surveyor) Receivers(ctx context.Context, account, subject string) ([]survey.Receiver, error) {
-	if !isLiteral(subject) {
+	if !sublist.IsValidPublishSubject(subject) {
 		return nil, errors.New("a subject to publish to has no wildcard, no space and no empty token")
 	}
 	q := &search{account: account, subject: subject, names: make(map[string]string), mapped: make(map[string][]string)}
@@ -123,7 +125,7 @@ func (s *search) addLinks(source Source) {
 func (s *search) addMappings(a *AccountInfo) {
 	var results []string
 	for _, from := range slices.Sorted(maps.Keys(a.Mappings)) {
-		if !collide(from, s.subject) {
+		if !sublist.SubjectsCollide(from, s.subject) {
 			continue
 		}
 		before := uint8(0)

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
+
+	"peregrine/sublist"
 )
 
 // figures describe a subscription index. The fields have nats-server's order.
@@ -58,7 +59,7 @@ func (r *subszRequest) restrict(account string) { r.Account, r.List = account, t
 
 func (r *subszRequest) answer(m *Monitor) (any, error) {
 	r.page.complete()
-	if r.Test != "" && !isLiteral(r.Test) {
+	if r.Test != "" && !sublist.IsValidPublishSubject(r.Test) {
 		return nil, fmt.Errorf("invalid test subject, must be valid publish subject: %s", r.Test)
 	}
 	body := &subsz{ServerID: m.source.Identity().ID, Now: time.Now().UTC(), Offset: r.Offset, Limit: r.Limit}
@@ -82,7 +83,7 @@ func (b *subsz) setList(conns []Conn, r *subszRequest) {
 	chosen := sortedConns(conns, excludes, ascending(byCID))
 	for _, c := range chosen {
 		if r.Test != "" {
-			c.Subs = slices.DeleteFunc(c.Subs, func(s Sub) bool { return !collide(s.Subject, r.Test) })
+			c.Subs = slices.DeleteFunc(c.Subs, func(s Sub) bool { return !sublist.SubjectsCollide(s.Subject, r.Test) })
 		}
 		b.Total += len(c.Subs)
 	}
@@ -101,33 +102,5 @@ func (b *subsz) setList(conns []Conn, r *subszRequest) {
 		}
 		from -= len(c.Subs)
 		to -= len(c.Subs)
-	}
-}
-
-// isLiteral reports whether clients may publish to subject: no token is empty
-// or a wildcard.
-func isLiteral(subject string) bool {
-	for token := range strings.SplitSeq(subject, ".") {
-		if token == "" || token == "*" || token == ">" || strings.ContainsAny(token, " \t\r\n\f") {
-			return false
-		}
-	}
-	return true
-}
-
-// collide reports whether some subject matches both patterns.
-func collide(a, b string) bool {
-	for {
-		x, aRest, aMore := strings.Cut(a, ".")
-		y, bRest, bMore := strings.Cut(b, ".")
-		switch {
-		case x == ">" || y == ">":
-			return true
-		case x != "*" && y != "*" && x != y || aMore != bMore:
-			return false
-		case !aMore:
-			return true
-		}
-		a, b = aRest, bRest
 	}
 }

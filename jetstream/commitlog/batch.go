@@ -127,9 +127,6 @@ func (b *Batch) AddDrop(owner *Owner) {
 	b.add(entry{owner: owner, flags: flagDropped})
 }
 
-// AddDirect adds a Direct. n is the number of bytes that it writes.
-func (b *Batch) AddDirect(d Direct, n int) { b.AddDirectOf(0, d, n) }
-
 // AddDirectOf is AddDirect for a file that only the Directs of this owner use. The log may call those of different owners at the same time.
 func (b *Batch) AddDirectOf(owner OwnerID, d Direct, n int) {
 	b.directs = append(b.directs, ownedDirect{d, owner})

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -122,7 +123,7 @@ func (c *core) segmentOf(p Position) *segment {
 		return c.live[n-1]
 	}
 	i, found := slices.BinarySearchFunc(c.live, p.Segment(), func(s *segment, number uint64) int {
-		return compare(s.number, number)
+		return cmp.Compare(s.number, number)
 	})
 	if !found {
 		return nil
@@ -138,16 +139,6 @@ func (c *core) segmentAfter(p Position) *segment {
 		}
 	}
 	return nil
-}
-
-func compare(a, b uint64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 func (c *core) active() *segment { return c.live[len(c.live)-1] }

@@ -80,20 +80,6 @@ func (silent) Room()                       {}
 func (silent) Checkpoint(*Owner, Position) {}
 func (silent) Stopped(error)               {}
 
-// Close removes the writer. It receives no more events once Close has returned
-// and no Step is running. Its owners become unclaimed.
-func (w *Writer) Close() {
-	l := w.log
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.core.writers = slices.DeleteFunc(l.core.writers, func(other *Writer) bool { return other == w })
-	for _, o := range l.core.owners {
-		if o.writer == w {
-			o.writer = nil
-		}
-	}
-}
-
 // Owner claims an owner for this writer, which will receive requests for its
 // checkpoints. If the log does not know the owner, it adds it.
 func (w *Writer) Owner(id OwnerID) *Owner {

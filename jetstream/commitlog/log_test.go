@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -566,5 +567,19 @@ func TestFilesAreUsedAgain(t *testing.T) {
 	}
 	if now := l.core.prepare.slot; now != made || l.Stats().Recycled < 20 {
 		t.Errorf("%d files were made, then %d more; %d segments were released", made, now-made, l.Stats().Recycled)
+	}
+}
+
+// Close removes the writer. It receives no more events once Close has returned
+// and no Step is running. Its owners become unclaimed.
+func (w *Writer) Close() {
+	l := w.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.core.writers = slices.DeleteFunc(l.core.writers, func(other *Writer) bool { return other == w })
+	for _, o := range l.core.owners {
+		if o.writer == w {
+			o.writer = nil
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -214,7 +215,7 @@ func (o *opening) readSegments() error {
 	if err := o.files.fs.SyncDir(o.files.dir); err != nil {
 		return err
 	}
-	slices.SortFunc(o.segments, func(a, b *segment) int { return compare(a.number, b.number) })
+	slices.SortFunc(o.segments, func(a, b *segment) int { return cmp.Compare(a.number, b.number) })
 	for i := 1; i < len(o.segments); i++ {
 		if o.segments[i].number == o.segments[i-1].number {
 			return fmt.Errorf("%s and %s are both segment %d: %w",

@@ -267,3 +267,6 @@ func TestForgetCoversStaging(t *testing.T) {
 		t.Errorf("still forgetting: %v; the record is in the file: %v", w.log.Forgetting(), bytes.Contains(content, secret))
 	}
 }
+
+// AddDirect adds a Direct. n is the number of bytes that it writes.
+func (b *Batch) AddDirect(d Direct, n int) { b.AddDirectOf(0, d, n) }

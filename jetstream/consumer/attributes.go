@@ -32,14 +32,7 @@ func numberOf(kind byte, key string) (store.Seq, bool) {
 	return store.Seq(binary.BigEndian.Uint64([]byte(key[1:]))), true
 }
 
-func appendNumbers(dst []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		dst = binary.AppendUvarint(dst, n)
-	}
-	return dst
-}
-
-// readNumbers decodes the result of appendNumbers, and returns the bytes after it. Missing numbers are 0.
+// readNumbers decodes the result of fields.Append, and returns the bytes after it. Missing numbers are 0.
 func readNumbers(b []byte, numbers ...*uint64) (rest []byte) {
 	for _, n := range numbers {
 		value, size := binary.Uvarint(b)

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -99,7 +100,7 @@ func (o *keyOrder) moveCursor(to store.Seq) {
 }
 
 func (b *backlog) saveBounds(state *store.ConsumerState) {
-	state.SetAttribute(string(attrBacklog), appendNumbers(nil, uint64(b.end), uint64(b.cursor)))
+	state.SetAttribute(string(attrBacklog), fields.Append(nil, uint64(b.end), uint64(b.cursor)))
 }
 
 // collectBacklog returns all messages below c.next that wait for their first delivery. It changes nothing. If the store

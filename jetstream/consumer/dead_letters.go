@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -131,7 +132,7 @@ func (c cause) encode() []byte {
 	if c.terminated {
 		flag = 1
 	}
-	return append(appendNumbers(nil, uint64(c.time), flag), c.detail...)
+	return append(fields.Append(nil, uint64(c.time), flag), c.detail...)
 }
 
 // fail lets a pending message wait for its dead letter.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -205,7 +206,7 @@ func (o *keyOrder) endKey(k *key) {
 }
 
 func (o *keyOrder) saveKey(k *key) {
-	o.state.SetAttribute(string(attrKey)+k.name, appendNumbers(make([]byte, 0, 16), uint64(k.from), uint64(k.since)))
+	o.state.SetAttribute(string(attrKey)+k.name, fields.Append(make([]byte, 0, 16), uint64(k.from), uint64(k.since)))
 }
 
 // deferringKeyOf returns the key that defers a message, or nil.

@@ -3,6 +3,7 @@ package consumer
 import (
 	"strings"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -30,7 +31,7 @@ func readNote(value []byte) holdNote {
 }
 
 func (n holdNote) encode() []byte {
-	value := appendNumbers(nil, uint64(n.verdict), uint64(len(n.subject)))
+	value := fields.Append(nil, uint64(n.verdict), uint64(len(n.subject)))
 	value = append(value, n.subject...)
 	return append(value, n.reason...)
 }

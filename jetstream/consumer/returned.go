@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"peregrine/internal/base/fields"
 	"peregrine/jetstream/store"
 )
 
@@ -104,7 +105,7 @@ func (l *DeadLetters) mayShow(seq store.Seq) bool {
 // Shape, uvarints: shown sequence | sequence | time | length of the subject | length of the header; then subject, header, payload.
 func (l *DeadLetters) saveReturned(id, shown store.Seq, m *store.Message) int {
 	size := len(m.Subject) + len(m.Header) + len(m.Payload)
-	value := appendNumbers(make([]byte, 0, 32+size), uint64(shown), uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)),
+	value := fields.Append(make([]byte, 0, 32+size), uint64(shown), uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)),
 		uint64(len(m.Header)))
 	l.c.state.SetAttribute(numberedKey(attrReturned, id), append(append(append(value, m.Subject...), m.Header...), m.Payload...))
 	return size + returnedOverhead

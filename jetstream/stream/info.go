@@ -5,9 +5,9 @@ import (
 	"encoding/json/jsontext"
 	"math"
 	"strconv"
-	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/base/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -16,18 +16,11 @@ func (s *Stream) State() (api.StreamState, error) {
 	st, err := s.messages.State()
 	return api.StreamState{
 		Msgs: st.Msgs, Bytes: st.Bytes,
-		FirstSeq: uint64(st.First), FirstTime: timeOf(st.FirstTime),
-		LastSeq: uint64(st.Last), LastTime: timeOf(st.LastTime),
+		FirstSeq: uint64(st.First), FirstTime: nanos.Time(st.FirstTime),
+		LastSeq: uint64(st.Last), LastTime: nanos.Time(st.LastTime),
 		NumSubjects: st.Subjects, NumDeleted: int(min(st.NumDeleted, math.MaxInt)),
 		Consumers: s.members.visible,
 	}, err
-}
-
-func timeOf(nanos int64) time.Time {
-	if nanos == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, nanos).UTC()
 }
 
 // A SubjectPage is a page of the subjects for STREAM.INFO, with their numbers of messages. It is valid until the stream changes.

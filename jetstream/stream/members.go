@@ -38,9 +38,6 @@ type Member struct {
 	stamp    uint64   // number of the last match that included it
 }
 
-// Consumer returns the member's consumer.
-func (m *Member) Consumer() Consumer { return m.consumer }
-
 // members finds the consumers for a subject. Consumers with filters are in a subject
 // list, so the cost of a message depends on the number of matching consumers, not on
 // the number of all.

@@ -9,9 +9,6 @@ import (
 // destination contains `*`, or if only one of them ends with `>`.
 var ErrBadSubject = errors.New("invalid subject")
 
-// ErrNoTransforms is returned if a subject does not match the source of a transform.
-var ErrNoTransforms = errors.New("no matching transforms available")
-
 // ErrDestination is wrapped by all errors about destinations.
 var ErrDestination = errors.New("invalid mapping destination")
 

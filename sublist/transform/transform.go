@@ -150,32 +150,12 @@ func dissect(subject string) (tokens []string, stars []int, open, ok bool) {
 	return tokens, stars, open, true
 }
 
-// Source returns the pattern whose subjects are transformed.
-func (t *Transform) Source() string { return t.source }
-
 // Destination returns the destination as it was given.
 func (t *Transform) Destination() string { return t.destination }
 
 // Matches reports whether subject, which is borrowed, matches the source.
 func (t *Transform) Matches(subject []byte) bool {
 	return sublist.SubsetMatch(subject, t.source)
-}
-
-// Match transforms a literal subject that matches the source.
-//
-// Errors: ErrBadSubject when subject is not literal or has an empty token,
-// ErrNoTransforms when it does not match.
-func (t *Transform) Match(subject string, random Random) (string, error) {
-	if t.identity {
-		return subject, nil
-	}
-	if !sublist.IsValidLiteral(subject) {
-		return "", ErrBadSubject
-	}
-	if !sublist.SubsetMatch(subject, t.source) {
-		return "", ErrNoTransforms
-	}
-	return string(t.Apply(nil, []byte(subject), random)), nil
 }
 
 // Reverse returns the transform from the results of a strict transform back to its

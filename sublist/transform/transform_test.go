@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"peregrine/sublist"
 )
 
 // six is a random source one can predict.
@@ -239,3 +241,26 @@ func FuzzTransform(f *testing.F) {
 		}
 	})
 }
+
+// ErrNoTransforms is returned if a subject does not match the source of a transform.
+var ErrNoTransforms = errors.New("no matching transforms available")
+
+// Match transforms a literal subject that matches the source.
+//
+// Errors: ErrBadSubject when subject is not literal or has an empty token,
+// ErrNoTransforms when it does not match.
+func (t *Transform) Match(subject string, random Random) (string, error) {
+	if t.identity {
+		return subject, nil
+	}
+	if !sublist.IsValidLiteral(subject) {
+		return "", ErrBadSubject
+	}
+	if !sublist.SubsetMatch(subject, t.source) {
+		return "", ErrNoTransforms
+	}
+	return string(t.Apply(nil, []byte(subject), random)), nil
+}
+
+// Source returns the pattern whose subjects are transformed.
+func (t *Transform) Source() string { return t.source }

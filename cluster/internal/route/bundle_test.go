@@ -206,3 +206,7 @@ func TestBundleUnderLoad(t *testing.T) {
 		t.Errorf("the messages have come over %d routes of %d", routes, len(a.routes.Status(false)))
 	}
 }
+
+// Flush calls done when each route of an account has made a round trip, has ended or is silent. Any goroutine may call it, and done
+// may run on any goroutine.
+func (r *Routes) Flush(account string, done func()) { Flush(r, []string{account}, false, done) }

@@ -36,10 +36,6 @@ type flushRequests struct {
 	serving int               // counts the open requests of the other server
 }
 
-// Flush calls done when each route of an account has made a round trip, has ended or is silent. Any goroutine may call it, and done
-// may run on any goroutine.
-func (r *Routes) Flush(account string, done func()) { Flush(r, []string{account}, false, done) }
-
 // Flush is Routes.Flush for several accounts. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other
 // server, if that server can do it.
 func Flush(r *Routes, accounts []string, otherClusters bool, done func()) {

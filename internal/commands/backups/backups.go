@@ -140,9 +140,6 @@ func listing(c *backuprepo.Catalog, damage []error) *Listing {
 	return l
 }
 
-// List reads the indexes, and no messages.
-func (r *Reader) List(ctx context.Context) (*Listing, error) { return r.ListOf(ctx, Selection{}) }
-
 // ListOf is List for one account or stream.
 func (r *Reader) ListOf(ctx context.Context, o Selection) (*Listing, error) {
 	c, err := r.overview(ctx, &o)

@@ -416,3 +416,6 @@ func TestSavedBackupOfVersion1(t *testing.T) {
 		t.Errorf("without its key: %v", err)
 	}
 }
+
+// List reads the indexes, and no messages.
+func (r *Reader) List(ctx context.Context) (*Listing, error) { return r.ListOf(ctx, Selection{}) }

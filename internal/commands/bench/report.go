@@ -178,12 +178,6 @@ func (s *ScenarioReport) wirePercent(seat map[string][]float64) (percent float64
 
 func (r *Report) twoSided() bool { return len(r.Seats) == 2 }
 
-// failed reports whether any scenario failed. A skipped scenario has not
-// failed.
-func (r *Report) failed() bool {
-	return slices.ContainsFunc(r.Scenarios, func(s ScenarioReport) bool { return s.Error != "" })
-}
-
 // Save writes the report as JSON.
 func (r *Report) Save(path string) error {
 	b, err := json.MarshalIndent(r, "", " ")

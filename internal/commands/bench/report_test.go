@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -311,4 +312,10 @@ func TestReportsAreJoined(t *testing.T) {
 	refuses("is in an earlier report too", a+","+a)
 	refuses("other servers or settings", a+","+part("c.json", func(r *Report) { r.Settings.Pairs, r.Scenarios = 3, r.Scenarios[:1] }))
 	refuses("no such file", a+",/nonexistent.json")
+}
+
+// failed reports whether any scenario failed. A skipped scenario has not
+// failed.
+func (r *Report) failed() bool {
+	return slices.ContainsFunc(r.Scenarios, func(s ScenarioReport) bool { return s.Error != "" })
 }

@@ -14,8 +14,6 @@ import (
 // section is a part of the table.
 type section interface {
 	gather(*scrape, *output)
-	// document appends the section's part of the documentation, in Markdown.
-	document(*strings.Builder)
 }
 
 // group has the metrics about rows of type T.

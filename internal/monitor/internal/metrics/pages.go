@@ -114,11 +114,3 @@ func (f *flattener) add(field string, value float64, text string) {
 	}
 	f.out.add(name, kind, help, new(number).set(kind, f.labels.pairs([]string{f.id, text}), value))
 }
-
-func (pageMetrics) document(b *strings.Builder) {
-	var items []string
-	for _, h := range pageHelp {
-		items = append(items, listItem(h.name, h.help))
-	}
-	documentHead(b, "Every number of `/varz`, `/subsz` and `/routez`, named by its path; the most used ones", serverLabel, items)
-}

@@ -109,7 +109,7 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 		c.rules.Pause(nanos.Of(*until), s.set.now)
 	}
 	var err error
-	if c.member, err = s.rules.Add(c, filtersOf(cfg), c.handle.Hidden, s.set.now); err != nil {
+	if c.member, err = s.rules.Add(c, cfg.Filters(), c.handle.Hidden, s.set.now); err != nil {
 		return nil, err
 	}
 	s.consumers[cfg.Name] = c
@@ -177,7 +177,7 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	if err := c.rules.Commit(); err != nil {
 		return api.ErrStreamStoreFailed.WithError(err)
 	}
-	if err := s.rules.Refilter(c.member, filtersOf(cfg), s.set.now); err != nil {
+	if err := s.rules.Refilter(c.member, cfg.Filters(), s.set.now); err != nil {
 		return api.ErrConsumerCreate.WithError(err)
 	}
 	old := c.config

@@ -17,7 +17,7 @@ import (
 func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 	stream := s.rules.Config()
 	out := &consumer.Config{
-		Stream: s.handle.Name, Filter: store.NewFilter(filtersOf(c)...),
+		Stream: s.handle.Name, Filter: store.NewFilter(c.Filters()...),
 		AckWait: c.AckWait, Backoff: c.Backoff, MaxDeliver: max(c.MaxDeliver, 0), MaxAckPending: max(c.MaxAckPending, 0),
 		HeadersOnly: c.HeadersOnly, Inactive: inactiveThreshold(c), HoldsSpent: stream.Retention != api.RetentionLimits,
 		WorkQueue:      stream.Retention == api.RetentionWorkQueue,
@@ -115,12 +115,4 @@ var deliverPolicies = map[api.DeliverPolicy]consumer.DeliverPolicy{
 	api.DeliverAll: consumer.DeliverAll, api.DeliverLast: consumer.DeliverLast, api.DeliverNew: consumer.DeliverNew,
 	api.DeliverByStartSequence: consumer.DeliverFromSequence, api.DeliverByStartTime: consumer.DeliverFromTime,
 	api.DeliverLastPerSubject: consumer.DeliverLastPerSubject,
-}
-
-// filtersOf returns the filter subjects of a consumer. An empty list means all subjects.
-func filtersOf(c *api.ConsumerConfig) []string {
-	if c.FilterSubject != "" {
-		return []string{c.FilterSubject}
-	}
-	return c.FilterSubjects
 }

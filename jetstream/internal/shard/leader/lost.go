@@ -40,7 +40,7 @@ func (s *Stream) addLost(c *replica.StoredConsumer) {
 		}
 		l.name = e.Config.Name
 		l.config = &e.Config
-		l.filters = filtersOf(&e.Config)
+		l.filters = e.Config.Filters()
 	}
 	var err error
 	if l.member, err = s.rules.Add(l, l.filters, true, s.set.now); err != nil {
@@ -92,7 +92,7 @@ func (s *Stream) checkLost(cfg *api.ConsumerConfig) *api.Error {
 		return nil
 	}
 	for _, l := range s.lost {
-		if l.name != cfg.Name && overlap(l.filters, filtersOf(cfg)) {
+		if l.name != cfg.Name && overlap(l.filters, cfg.Filters()) {
 			return api.ErrConsumerWQConsumerNotUnique.Err()
 		}
 	}
