@@ -152,23 +152,34 @@ type Shared struct {
 const (
 	sharedMinBits = 12
 	sharedClasses = 12 // 4 KiB … 8 MiB
+	// Buffers from roomyMin bytes on have lineRoom more than a power of two, because payloads often have exactly such a size.
+	roomyMin, lineRoom = 256 << 10, 8 << 10
 )
+
+// sharedClass returns the index into sharedPools and the capacity of a buffer for n bytes. Beyond the last class, the capacity is n.
+func sharedClass(n int) (class, size int) {
+	least, extra := 1<<sharedMinBits, 0
+	if n > roomyMin/2 {
+		least, extra = roomyMin, lineRoom
+	}
+	class = bits.Len(uint(max(n-extra, least)-1)) - sharedMinBits
+	if class >= sharedClasses {
+		return class, n
+	}
+	return class, 1<<(class+sharedMinBits) + extra
+}
 
 var sharedPools [sharedClasses]sync.Pool
 
 // NewShared returns a buffer of n bytes with one reference, held by the caller.
 // Its content is undefined.
 func NewShared(n int) *Shared {
-	class := max(bits.Len(uint(n-1)), sharedMinBits) - sharedMinBits
-	if n <= 0 {
-		class = 0
-	}
-	var s *Shared
+	class, size := sharedClass(n)
+	var pool *sync.Pool
 	if class < sharedClasses {
-		s = newShared(&sharedPools[class], n, 1<<(class+sharedMinBits))
-	} else {
-		s = newShared(nil, n, n)
+		pool = &sharedPools[class]
 	}
+	s := newShared(pool, n, size)
 	countShared(s, 1)
 	return s
 }

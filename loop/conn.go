@@ -110,7 +110,7 @@ type Conn struct {
 	h        Handler
 	partial  *chunk  // the received part of an incomplete frame
 	bulk     bool    // most bytes of the last read went to sockets without a copy
-	huge     bool    // the last frame was read into fill, and had hugeMin bytes or more
+	huge     int32   // length of the last frame if it was read into fill and had hugeMin bytes or more, else 0
 	fill     *Shared // a large frame that is being read; its first filled bytes have arrived
 	filled   int
 	fillNeed int

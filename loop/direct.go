@@ -106,7 +106,9 @@ func (l *Loop) writeDirect(q *Queue, late bool) {
 		l.handOver(c, q, itemRest)
 		return
 	}
-	n, err := l.group.write(c.fd, q.iov(l.iovs[:0], len(l.iovs)))
+	iov := q.iov(l.iovs[:0], len(l.iovs))
+	n, err := l.group.write(c.fd, iov)
+	clear(iov)
 	c.socket.Wrote(n)
 	if n > 0 {
 		c.countWritten(n)

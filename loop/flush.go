@@ -156,6 +156,7 @@ func (l *Loop) writePiece(c *Conn, q *Queue) error {
 		iov, size = q.piece(l.iovs[:0], limit)
 	}
 	n, err := l.engine.Write(c.fd, iov)
+	clear(iov)
 	c.socket.Wrote(n)
 	l.turn.cost += n + callCost
 	l.turn.largest = max(l.turn.largest, n)

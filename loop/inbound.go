@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -87,10 +86,8 @@ func (in *inbound) shareOf(bytes int32) *memory.Queue {
 
 // bufferSize returns the memory that NewShared takes for a large frame of n bytes.
 func bufferSize(n int) int32 {
-	if class := bits.Len(uint(n - 1)); class < sharedMinBits+sharedClasses {
-		return 1 << class
-	}
-	return int32(min(n, math.MaxInt32))
+	_, size := sharedClass(n)
+	return int32(min(size, math.MaxInt32))
 }
 
 // budgeted reports whether the limit applies to c.

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// inboundFrame is a payload whose frame takes 256 KiB. withInbound leaves room for three of them.
+// inboundFrame is a payload whose frame takes about 256 KiB. withInbound leaves room for three of them.
 const inboundFrame = 250_000
 
 // withInbound runs body without and with TLS. sender opens a client.
 func withInbound(t *testing.T, body func(s *sim, sender func(loop int) *simSock, to *simSock)) {
 	for _, secure := range []bool{false, true} {
 		simRun(t, 2, 1, 0, func(s *sim) {
-			s.g.inbound.init(s.g, 1<<20, nil)
+			s.g.inbound.init(s.g, 4*int64(bufferSize(inboundFrame)), nil)
 			to := s.adopt(0, nil)
 			to.window = wide
 			body(s, func(loop int) *simSock {

@@ -22,8 +22,8 @@ const (
 	// front of the next read. Config.PartialMax raises it.
 	partialMin = 16 << 10
 	// A frame of fillMin bytes or more is read into a buffer of its own if it
-	// is incomplete. fillStep is the first size of that buffer: a peer must
-	// send bytes before it gets more memory. The buffer then grows by fillGrowth, so that little of a frame is copied.
+	// is incomplete. A peer must send bytes before it gets memory: beyond fillStep, the buffer has at most
+	// fillGrowth times the bytes that have arrived, or twice those of the previous frame. So little of a frame is copied.
 	fillMin = 8 << 10
 	// After a frame of hugeMin bytes or more, the next read has only headReadSize bytes. The next frame is
 	// probably as large, and all that this read takes of it has to be copied into its buffer.
@@ -37,7 +37,8 @@ const (
 	slowOutput  = 32 << 10
 	fillStep    = 512 << 10
 	fillGrowth  = 32
-	iovMax      = 64
+	// iovMax is the number of pieces in one write. It suffices for writeMax bytes in payloads of 4 KiB with a line before each.
+	iovMax = 2 * writeMax / (4 << 10)
 )
 
 // Loop is one event loop.
@@ -288,6 +289,9 @@ func (l *Loop) AppendRun(q *Queue, head, b []byte, frame, skip int) {
 
 // Append copies b into q.
 func (l *Loop) Append(q *Queue, b []byte) { q.append(l, b) }
+
+// MayLend reports whether b is a part of this turn's input, which stays unchanged until the turn ends.
+func (l *Loop) MayLend(b []byte) bool { return l.wasRead(b) || contains(l.tls.plain, b) }
 
 // Lend queues b without copying it. b is borrowed until the turn ends; then the
 // loop copies the bytes that the socket has not taken. b must not be empty.

@@ -41,6 +41,11 @@ const behindMin = 8 << 10
 // FarBehind reports whether so many bytes wait for the connection that lending it more saves no copy.
 func (q *Queue) FarBehind() bool { return q.base+q.bytes >= 2*writeMax }
 
+// Gathers reports whether a piece of n bytes is copied together with its neighbours before it is encrypted.
+func (q *Queue) Gathers(n int) bool {
+	return n < recordMax && q.conn.tls != nil && q.conn.tls.conn != nil
+}
+
 // Len returns the unsent bytes.
 func (q *Queue) Len() int { return q.bytes }
 
@@ -221,12 +226,12 @@ func (q *Queue) keep(l *Loop) {
 }
 
 // wasRead reports whether b is a part of the read buffer.
-func (l *Loop) wasRead(b []byte) bool {
-	if l.rbuf == nil {
-		return false
-	}
-	at := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(unsafe.Pointer(unsafe.SliceData(l.rbuf.buf)))
-	return at < uintptr(len(l.rbuf.buf))
+func (l *Loop) wasRead(b []byte) bool { return l.rbuf != nil && contains(l.rbuf.buf, b) }
+
+// contains reports whether b begins in buffer.
+func contains(buffer, b []byte) bool {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(unsafe.Pointer(unsafe.SliceData(buffer)))
+	return at < uintptr(len(buffer))
 }
 
 // keepLent returns a copy of b with a reference to it. It finds an existing

@@ -25,7 +25,7 @@ func (c *Conn) readSize() int {
 	size := readBufferSize
 	switch {
 	case c.tls != nil: // its bytes are copied anyway
-	case c.huge:
+	case c.huge > 0:
 		return headReadSize
 	case c.bulk:
 		size = bulkReadSize
@@ -116,6 +116,7 @@ func (l *Loop) hangUp(c *Conn, err error) {
 // consume.
 func (c *Conn) read(n int) {
 	l := c.loop
+	l.lent = 0
 	if c.tls != nil {
 		c.readTLS(n)
 		c.weigh(n)
@@ -131,9 +132,9 @@ func (c *Conn) read(n int) {
 		copy(b, c.partial.buf)
 		c.dropPartial()
 	}
-	l.lent = 0
-	c.more, c.huge = n >= c.readSize(), false
+	c.more = n >= c.readSize()
 	c.consume(b)
+	c.huge = 0
 	c.weigh(n)
 	c.bulk = l.lent > len(b)/2
 }
@@ -297,8 +298,9 @@ func (c *Conn) startFill(head []byte, need int) {
 		return
 	}
 	c.fillNeed = need
-	c.fill = NewShared(min(need, max(fillStep, 2*len(head))))
+	c.fill = NewShared(min(need, max(fillStep, fillGrowth*len(head), 2*int(c.huge))))
 	c.filled = copy(c.fill.buf, head)
+	c.huge = 0
 }
 
 func (c *Conn) readFill(n int) {
@@ -319,7 +321,10 @@ func (c *Conn) readFill(n int) {
 	c.fillNeed = 0
 	k := c.claim
 	c.claim = claim{}
-	c.huge = len(sh.buf) >= hugeMin
+	if len(sh.buf) >= hugeMin {
+		c.huge = int32(len(sh.buf))
+	}
+	c.loop.turn.filled = true
 	used, _ := c.h.Data(c, sh.buf, sh)
 	c.loop.group.inbound.finish(c, k)
 	c.loop.turn.input += used

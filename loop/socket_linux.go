@@ -13,7 +13,11 @@ import (
 // returns an error: ErrAgain if the socket is full. sendto, sendmsg and recvfrom skip the
 // checks for files that write and read make.
 func writev(fd int, iov [][]byte) (n int, err error) {
-	var vecs [iovMax]unix.Iovec
+	var few [16]unix.Iovec
+	vecs := few[:]
+	if len(iov) > len(few) { // small writes do not pay for clearing the long array
+		vecs = make([]unix.Iovec, iovMax)
+	}
 	total, count := 0, 0
 	for _, b := range iov {
 		if len(b) == 0 {

@@ -66,6 +66,7 @@ type budget struct {
 	look      int   // number of steps at which the clock is read next
 	looked    int64 // loop time of the last reading
 	spent     bool  // the handler was told to stop
+	filled    bool  // the read has completed a frame in a buffer of its own
 	due       bool  // the next write is made even if the turn is full
 	mail      bool  // other loops have sent something
 	postponed bool  // output was put into the backlog

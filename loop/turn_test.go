@@ -490,7 +490,7 @@ func TestHugeFramesAreReadInPlace(t *testing.T) {
 		}
 	})
 	g := &Group{memory: outboundLimit{nearlyFull: new(atomic.Bool)}}
-	if n := (&Conn{loop: &Loop{group: g}, huge: true, tls: new(secure)}).readSize(); n != readBufferSize {
+	if n := (&Conn{loop: &Loop{group: g}, huge: hugeMin, tls: new(secure)}).readSize(); n != readBufferSize {
 		t.Errorf("over TLS, a read after a huge frame has %d bytes", n)
 	}
 }
