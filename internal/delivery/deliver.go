@@ -291,10 +291,30 @@ func copyOnce(fan, length int, q *loop.Queue) bool {
 	return fan > 1 && (length >= shareMin || fan >= wideMin || q.Behind())
 }
 
+// refers reports whether b, the end of m, is queued by refer instead of being copied to q.
+func (d *Dispatcher) refers(q *loop.Queue, m *Message, b []byte) bool {
+	return len(b) > copyMax && (m.shared != nil || d.lends(q, b))
+}
+
+// lends reports whether lending b saves a copy. It does not if the only receiver gathers its output for TLS anyway.
+func (d *Dispatcher) lends(q *loop.Queue, b []byte) bool {
+	return len(b) >= lendMin && d.Loop.MayLend(b) && (d.fan > 1 || !q.Gathers(len(b)))
+}
+
+// refer queues line, which is from Reserve, and then b without a copy.
+func (d *Dispatcher) refer(q *loop.Queue, m *Message, line, b []byte) {
+	d.Loop.Commit(q, line)
+	if m.shared != nil {
+		d.Loop.AppendShared(q, m.shared, b)
+	} else {
+		d.Loop.Lend(q, b)
+	}
+}
+
 // queueTail queues "<verb> <subject> <sid> " and the bytes that followed the
 // subject in the publish.
 func (d *Dispatcher) queueTail(q *loop.Queue, m *Message, sub *Subscription) {
-	refer := m.shared != nil && len(m.Tail) > copyMax || m.shared == nil && len(m.Tail) >= lendMin
+	refer := d.refers(q, m, m.Tail)
 	if sub.prefix != "" && m.HeaderLen <= 0 && !refer {
 		d.Loop.AppendPair(q, sub.prefix, m.Tail)
 		return
@@ -312,12 +332,7 @@ func (d *Dispatcher) queueTail(q *loop.Queue, m *Message, sub *Subscription) {
 		d.Loop.Commit(q, append(b, m.Tail...))
 		return
 	}
-	d.Loop.Commit(q, b)
-	if m.shared != nil {
-		d.Loop.AppendShared(q, m.shared, m.Tail)
-	} else {
-		d.Loop.Lend(q, m.Tail)
-	}
+	d.refer(q, m, b, m.Tail)
 }
 
 // once is an encoded message that several receivers share. It is used for receivers
@@ -384,7 +399,7 @@ func (d *Dispatcher) queueWhole(q *loop.Queue, m *Message, sid string, headers b
 	}
 	subject := m.Shown()
 	size := len(subject) + len(sid) + len(m.Reply) + len(m.HdrToken) + len(m.SizeToken) + headExtra
-	refer := m.shared != nil && len(payload) > copyMax
+	refer := d.refers(q, m, payload)
 	room := size
 	if !refer {
 		room += len(payload) + len(crlf)
@@ -399,8 +414,7 @@ func (d *Dispatcher) queueWhole(q *loop.Queue, m *Message, sid string, headers b
 		b = codec.AppendMsgHeadToken(b, subject, []byte(sid), m.Reply, m.SizeToken)
 	}
 	if refer {
-		d.Loop.Commit(q, b)
-		d.Loop.AppendShared(q, m.shared, payload)
+		d.refer(q, m, b, payload)
 		d.Loop.Append(q, crlf)
 	} else {
 		b = append(b, payload...)

@@ -59,7 +59,7 @@ func (d *Dispatcher) Forward(to *loop.Conn, m *Message, e *Envelope) bool {
 
 // forwardTail sends the bytes after the subject as they came in.
 func (d *Dispatcher) forwardTail(q *loop.Queue, m *Message, e *Envelope) {
-	refer := (m.shared != nil && len(m.Tail) > copyMax) || (m.shared == nil && len(m.Tail) >= lendMin)
+	refer := d.refers(q, m, m.Tail)
 	room := len(e.Msg) + len(m.Subject) + headExtra
 	if !refer {
 		room += len(m.Tail)
@@ -69,12 +69,7 @@ func (d *Dispatcher) forwardTail(q *loop.Queue, m *Message, e *Envelope) {
 		d.Loop.Commit(q, append(b, m.Tail...))
 		return
 	}
-	d.Loop.Commit(q, b)
-	if m.shared != nil {
-		d.Loop.AppendShared(q, m.shared, m.Tail)
-	} else {
-		d.Loop.Lend(q, m.Tail)
-	}
+	d.refer(q, m, b, m.Tail)
 }
 
 // forwardWhole writes the line from its parts. It returns the size of the message.
@@ -86,7 +81,7 @@ func (d *Dispatcher) forwardWhole(q *loop.Queue, m *Message, e *Envelope, names 
 	if e.Plain {
 		header = nil
 	}
-	refer := m.shared != nil && len(body) > copyMax
+	refer := d.refers(q, m, body)
 	room := len(e.Msg) + len(m.Subject) + len(m.Reply) + len(m.whole) + len(m.as) + len(header) + names + headExtra
 	if !refer {
 		room += len(body) + len(crlf)
@@ -124,8 +119,7 @@ func (d *Dispatcher) forwardWhole(q *loop.Queue, m *Message, e *Envelope, names 
 	b = append(strconv.AppendInt(b, int64(size), 10), crlf...)
 	b = append(b, header...)
 	if refer {
-		d.Loop.Commit(q, b)
-		d.Loop.AppendShared(q, m.shared, body)
+		d.refer(q, m, b, body)
 		d.Loop.Append(q, crlf)
 	} else {
 		d.Loop.Commit(q, append(append(b, body...), crlf...))

@@ -155,7 +155,7 @@ func (d *Dispatcher) queueAsked(q *loop.Queue, m *Message, sub *Subscription) in
 	if !sub.Client.Headers.Load() {
 		head = nil
 	}
-	refer := m.shared != nil && len(body) > copyMax
+	refer := d.refers(q, m, body)
 	room := len(m.Subject) + len(sub.SID) + len(m.Reply) + len(head) + headExtra
 	if !refer {
 		room += len(body) + len(crlf)
@@ -167,8 +167,7 @@ func (d *Dispatcher) queueAsked(q *loop.Queue, m *Message, sub *Subscription) in
 	b = appendSizes(sub.appendHead(b, m), m.Reply, len(head), len(head)+len(body))
 	b = append(b, head...)
 	if refer {
-		d.Loop.Commit(q, b)
-		d.Loop.AppendShared(q, m.shared, body)
+		d.refer(q, m, b, body)
 		d.Loop.Append(q, crlf)
 	} else {
 		b = append(b, body...)
