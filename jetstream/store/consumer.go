@@ -221,7 +221,7 @@ func openWithAny(keys []Key, cipher Cipher, b, bound []byte) (plain []byte, stal
 		if err != nil {
 			continue
 		}
-		if plain, ok := outer.Decrypt(b, bound); ok {
+		if plain, ok := outer.Decrypt(nil, b, bound); ok {
 			return plain, i > 0 || k.Cipher != cipher, nil
 		}
 	}

@@ -271,7 +271,7 @@ func (d *disk) openState(b []byte) (body []byte, generation uint64, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	body, ok := inner.Decrypt(body, b[8:16])
+	body, ok := inner.Decrypt(nil, body, b[8:16])
 	if !ok {
 		err = ErrCorrupt
 	}
@@ -295,7 +295,7 @@ func (d *disk) unwrap(b []byte) error {
 			}
 			bound := append([]byte{}, b[:8]...)
 			bound[7] = 0
-			if key, ok := outer.Decrypt(b[32:32+wrapped], bound); ok && len(key) == 33 {
+			if key, ok := outer.Decrypt(nil, b[32:32+wrapped], bound); ok && len(key) == 33 {
 				d.key.Cipher = Cipher(key[0])
 				copy(d.key.Secret[:], key[1:])
 				d.stale = i > 0 || c != k.Cipher

@@ -89,7 +89,7 @@ type Codec struct {
 	Identity  uint64     // of the stream; part of each checksum
 	Compress  bool       // applies only to encoding
 	Encrypter *Encrypter // nil: the stream has no key
-	packed    []byte
+	packed    []byte     // memory for compressed content
 }
 
 // ErrCipher means that a chunk is intact, but the Codec lacks its cipher. All other errors of OpenChunk mean corruption.
@@ -198,9 +198,21 @@ func (c *Codec) OpenChunk(dst, b []byte, kind uint8, at Address, want Place) ([]
 		if c.Encrypter == nil || c.Encrypter.Cipher != head[7] {
 			return nil, false, ErrCipher
 		}
-		var ok bool
-		if stored, ok = c.Encrypter.Decrypt(stored, head[:8]); !ok {
+		before := dst
+		if head[6] == codecS2 {
+			before = c.packed[:0]
+		}
+		out, ok := c.Encrypter.Decrypt(before, stored, head[:8])
+		switch {
+		case !ok:
 			return corrupt("decryption")
+		case head[6] == codecS2:
+			c.packed = out
+			stored = out
+		case head[6] != codecNone || len(out)-len(dst) != int(size):
+			return corrupt("codec")
+		default:
+			return out, false, nil
 		}
 	}
 	if head[6] == codecS2 {
@@ -217,9 +229,6 @@ func (c *Codec) OpenChunk(dst, b []byte, kind uint8, at Address, want Place) ([]
 	}
 	if head[6] != codecNone || len(stored) != int(size) {
 		return corrupt("codec")
-	}
-	if head[7] != 0 {
-		return append(dst, stored...), false, nil // copied, because the memory for decryption is reused
 	}
 	return stored, true, nil
 }

@@ -13,7 +13,6 @@ type Encrypter struct {
 	Cipher uint8 // the number of the algorithm in the head of a chunk; never 0
 	AEAD   cipher.AEAD
 	Random io.Reader // the source of nonces
-	plain  []byte
 }
 
 // Encrypt appends the encrypted form of plain to dst. Decrypt needs the same bound.
@@ -27,16 +26,12 @@ func (e *Encrypter) Encrypt(dst, plain, bound []byte) ([]byte, error) {
 	return e.AEAD.Seal(dst, n, plain, bound), nil
 }
 
-// Decrypt returns the decrypted form of b, which is valid until the next call.
-func (e *Encrypter) Decrypt(b, bound []byte) (plain []byte, ok bool) {
+// Decrypt appends the decrypted form of b to dst.
+func (e *Encrypter) Decrypt(dst, b, bound []byte) (out []byte, ok bool) {
 	n := e.AEAD.NonceSize()
 	if len(b) < n+e.AEAD.Overhead() {
 		return nil, false
 	}
-	plain, err := e.AEAD.Open(e.plain[:0], b[:n], b[n:], bound)
-	if err != nil {
-		return nil, false
-	}
-	e.plain = plain
-	return plain, true
+	out, err := e.AEAD.Open(dst, b[:n], b[n:], bound)
+	return out, err == nil
 }
