@@ -137,6 +137,9 @@ type recordSealer struct {
 	aead    cipher.AEAD
 	salt    [saltBytes]byte
 	counter uint64
+	// These are fields, because arguments of an interface's method would be allocated for each record.
+	nonce [24]byte
+	bound [9]byte
 }
 
 // newSealer returns a sealer for records, or nil if they are not encrypted.
@@ -166,10 +169,9 @@ func (s *recordSealer) append(dst, plain []byte, owner commitlog.OwnerID, kind c
 	s.counter++
 	dst = append(dst, s.salt[:]...)
 	dst = little.AppendUint64(dst, s.counter)
-	var nonce [24]byte
-	little.PutUint64(nonce[:], s.counter)
-	bound := recordBound(owner, kind)
-	return s.aead.Seal(dst, nonce[:s.aead.NonceSize()], plain, bound[:])
+	little.PutUint64(s.nonce[:], s.counter)
+	s.bound = recordBound(owner, kind)
+	return s.aead.Seal(dst, s.nonce[:s.aead.NonceSize()], plain, s.bound[:])
 }
 
 // recordBound returns the additional data that bind an encrypted record to its
