@@ -7,6 +7,7 @@ import (
 	"net"
 	"reflect"
 	"strconv"
+	"sync"
 	"time"
 
 	"peregrine/internal/config/grammar"
@@ -30,12 +31,35 @@ const (
 
 // An accessor finds an option in the struct of its block.
 type accessor struct {
-	zero any                // points to an empty struct
-	at   func(into any) any // returns a pointer to the option
+	at    func(into any) any // returns a pointer to the option
+	field string             // the name of the option's field, or "" if the struct does not hold it directly
 }
 
 func accessorOf[T, F any](at func(T) *F) accessor {
-	return accessor{reflect.New(reflect.TypeFor[T]().Elem()).Interface(), func(into any) any { return at(into.(T)) }}
+	untyped := func(into any) any { return at(into.(T)) }
+	return accessor{untyped, fieldName(reflect.TypeFor[T](), untyped)}
+}
+
+// emptyStructs has a pointer to an empty struct for each pointer type. One struct for each option would slow every start.
+var emptyStructs sync.Map
+
+// fieldName returns the name of the field that at finds in a struct, or "". pointer is the type of the argument of at.
+func fieldName(pointer reflect.Type, at func(any) any) string {
+	empty, known := emptyStructs.Load(pointer)
+	if !known {
+		empty, _ = emptyStructs.LoadOrStore(pointer, reflect.New(pointer.Elem()).Interface())
+	}
+	found := reflect.ValueOf(at(empty)).Elem()
+	fields := reflect.ValueOf(empty).Elem()
+	if fields.Kind() != reflect.Struct || !found.IsValid() {
+		return ""
+	}
+	for i := range fields.NumField() {
+		if field := fields.Field(i); field.UnsafeAddr() == found.UnsafeAddr() && field.Type() == found.Type() && field.CanSet() {
+			return fields.Type().Field(i).Name
+		}
+	}
+	return ""
 }
 
 func (p accessor) value(into any) reflect.Value { return reflect.ValueOf(p.at(into)).Elem() }
@@ -302,15 +326,7 @@ func used[T, F any](s Spec, at func(T) *F) Spec { return accessorOf(at).named(s)
 
 // named sets s.Use to the name of the option's field in its struct, unless s has one already.
 func (p accessor) named(s Spec) Spec {
-	found, fields := p.at(p.zero), reflect.ValueOf(p.zero).Elem()
-	if fields.Kind() != reflect.Struct {
-		return s
-	}
-	for i := range fields.NumField() {
-		if field := fields.Field(i); field.CanSet() && field.Addr().Interface() == found {
-			s.Use = cmp.Or(s.Use, fields.Type().Field(i).Name)
-		}
-	}
+	s.Use = cmp.Or(s.Use, p.field)
 	return s
 }
 

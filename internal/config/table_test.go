@@ -113,3 +113,13 @@ func mustParse(t *testing.T, src string) *Options {
 	}
 	return o
 }
+
+// Each start builds the table, so a struct for each option would be 100 KiB of memory in every server.
+func TestOptionsOfABlockShareOneEmptyStruct(t *testing.T) {
+	seen := map[*Options]bool{}
+	host := used(Spec{}, func(o *Options) *string { seen[o] = true; return &o.Host })
+	port := used(Spec{}, func(o *Options) *int { seen[o] = true; return &o.Port })
+	if host.Use != "Host" || port.Use != "Port" || len(seen) != 1 {
+		t.Errorf("the fields %q and %q are found in %d structs", host.Use, port.Use, len(seen))
+	}
+}

@@ -25,7 +25,7 @@ func (a Accounts) Fill(subject string) (string, error) {
 	}
 	tokens := strings.Split(subject, ".")
 	for i, token := range tokens {
-		call := accountFunctions.FindStringSubmatch(token)
+		call := accountFunctions().FindStringSubmatch(token)
 		if call == nil {
 			continue
 		}

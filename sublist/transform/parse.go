@@ -56,16 +56,21 @@ var functions = []function{
 
 // calls returns an expression for a call of the function whose name consists of
 // words. Each word may begin with a capital, and blanks may surround the name and
-// the arguments. The first use compiles the expression.
+// the arguments.
 func calls(words ...string) func() *regexp.Regexp {
 	var name strings.Builder
 	for _, w := range words {
 		name.WriteString("[" + w[:1] + strings.ToUpper(w[:1]) + "]" + w[1:])
 	}
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{\s*` + name.String() + `\s*\((.*)\)\s*\}\}`) })
+	return pattern(`\{\{\s*` + name.String() + `\s*\((.*)\)\s*\}\}`)
 }
 
-var commas = regexp.MustCompile(`,\s*`)
+// pattern compiles a regular expression at its first use, because most servers need none.
+func pattern(expression string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
+}
+
+var commas = pattern(`,\s*`)
 
 // braced reports whether a token looks like a function call.
 func braced(token string) bool {
@@ -96,7 +101,7 @@ func parseToken(token string) (piece, error) {
 	for i := range functions {
 		f := &functions[i]
 		if m := f.call().FindStringSubmatch(token); m != nil {
-			return f.parse(f, token, commas.Split(m[1], -1))
+			return f.parse(f, token, commas().Split(m[1], -1))
 		}
 	}
 	return piece{}, unknown(token)
@@ -104,12 +109,12 @@ func parseToken(token string) (piece, error) {
 
 // accountFunctions matches functions for the hash of an account. Accounts.Fill replaces
 // them before a transform is made.
-var accountFunctions = regexp.MustCompile(`^\{\{\s*[aA]ccount-[hH]ash(-[iI]mport|-[lL]eaf-[rR]emote)?\s*\((.*)\)\s*\}\}$`)
+var accountFunctions = pattern(`^\{\{\s*[aA]ccount-[hH]ash(-[iI]mport|-[lL]eaf-[rR]emote)?\s*\((.*)\)\s*\}\}$`)
 
 // unknown returns the error for a braced token that calls no function of the
 // table.
 func unknown(token string) error {
-	if accountFunctions.MatchString(token) {
+	if accountFunctions().MatchString(token) {
 		return &DestinationError{token, ErrNotAvailable}
 	}
 	return &DestinationError{token, ErrUnknownFunction}
