@@ -32,7 +32,10 @@ type janitor struct {
 	release   func()
 }
 
+// run takes the growth of the live heap since the last release for unused memory too, because the last collection under load has
+// counted the content of all pools and queues as live.
 func (j janitor) run(stop <-chan struct{}) {
+	settled, _ := j.heap() // the least live heap since the start or the last release
 	for collected := j.collected(); ; {
 		select {
 		case <-stop:
@@ -47,8 +50,11 @@ func (j janitor) run(stop <-chan struct{}) {
 			}
 			calm = j.cpu()-before < calmCPU
 		}
-		if live, unused := j.heap(); unused >= max(garbageLeast, live/4) {
+		live, unused := j.heap()
+		settled = min(settled, live)
+		if unused+live-settled >= max(garbageLeast, live/4) {
 			j.release()
+			settled, _ = j.heap()
 			if !j.sleep(releasePause, stop) {
 				return
 			}

@@ -3,6 +3,7 @@ package machine
 import (
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,6 +45,45 @@ func TestGarbageGoesBackOnlyWhenItIsMuchAndTheProcessIsCalm(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each load ends with a collection that finds full pools. A release empties them.
+func TestPoolsAreReleasedAfterALoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const mib = 1 << 20
+		var state, pooled, releases atomic.Uint64
+		collected := make(chan struct{})
+		stop := make(chan struct{})
+		defer close(stop)
+		go janitor{
+			collected: func() <-chan struct{} { return collected },
+			after:     time.After,
+			cpu:       func() time.Duration { return 0 },
+			heap:      func() (uint64, uint64) { return state.Load() + pooled.Load(), 4 * mib },
+			release: func() {
+				pooled.Store(0)
+				releases.Add(1)
+			},
+		}.run(stop)
+		synctest.Wait()
+		load := func(stateAfter, pooledAfter, wantReleases uint64) {
+			t.Helper()
+			state.Store(stateAfter)
+			pooled.Store(pooledAfter)
+			collected <- struct{}{}
+			synctest.Sleep(time.Minute)
+			if got := releases.Swap(0); got != wantReleases {
+				t.Errorf("%d bytes of state and %d in pools: %d releases, want %d", stateAfter, pooledAfter, got, wantReleases)
+			}
+		}
+		load(3*mib, 4*mib, 0)
+		load(3*mib, 30*mib, 1)
+		load(400*mib, 0, 1)
+		load(400*mib, 0, 0)
+		load(400*mib, 30*mib, 0) // not worth a collection of this heap
+		load(3*mib, 0, 0)
+		load(3*mib, 30*mib, 1)
+	})
 }
 
 var garbage []byte
