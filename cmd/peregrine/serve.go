@@ -26,6 +26,7 @@ func serve(s *settings, stderr io.Writer) int {
 	signals := make(chan os.Signal, 16)
 	trapReload(signals)
 	defer releaseSignals(signals)
+	machine.DelayFirstCollection()
 	o, warnings, err := s.load()
 	for _, warning := range warnings {
 		if err == nil { // otherwise the warnings are part of the error

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -15,14 +16,29 @@ const (
 	defaultPercent = 100
 	// heapLeast is the heap at which the runtime collects at the earliest. It multiplies this size by GOGC too.
 	heapLeast = 4 << 20
+	// startPercent puts the first collection at 7 MiB. That is about where the second one would be, because a started server has
+	// a live heap of more than 3 MiB.
+	startPercent = 175
 	// collectEvery is the time of allocation that the headroom should cover.
 	collectEvery = 2 * time.Second
+	// averagedOver is the least time over which the rate of allocation is averaged. A short burst has only a few collections
+	// anyway, so its headroom is at most a third of what it has allocated.
+	averagedOver = 3 * collectEvery
 	// The headroom exceeds Go's default by at most extraMax, and by at most the free memory divided by freeDivisor.
 	extraMax    = 32 << 20
 	freeDivisor = 8
 	// headroomLasts is the time after which the headroom is computed again without a collection.
 	headroomLasts = 5 * collectEvery
 )
+
+// DelayFirstCollection lets a server start without a collection, which would find little garbage and take a sixth of the start's
+// CPU time. It does nothing if the environment sets GOGC. Only a command calls it.
+func DelayFirstCollection() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(startPercent)
+		runtime.AddCleanup(new(*byte), func(percent int) { debug.SetGCPercent(percent) }, defaultPercent)
+	}
+}
 
 // PaceCollector raises GOGC while the process allocates fast and the budget has free memory, until stop is closed. It does nothing
 // if the environment sets GOGC. The runtime's memory limit still applies. Only a command calls it.
@@ -44,6 +60,7 @@ func (p pacer) run(stop <-chan struct{}) {
 	percent := defaultPercent
 	since := time.Now()
 	_, before := p.heap()
+	perSecond := 0.0 // moving average of the allocated bytes
 	for collected := p.collected(); ; {
 		var expired <-chan time.Time // an idle process does not wake up
 		if percent > defaultPercent {
@@ -57,8 +74,10 @@ func (p pacer) run(stop <-chan struct{}) {
 		case <-expired:
 		}
 		live, allocated := p.heap()
-		periods := float64(max(time.Since(since), time.Millisecond)) / float64(collectEvery)
-		next := percentFor(live, int64(float64(allocated-before)/periods), p.free())
+		elapsed := time.Since(since).Seconds()
+		window := max(elapsed, averagedOver.Seconds())
+		perSecond += (float64(allocated-before) - perSecond*elapsed) / window
+		next := percentFor(live, int64(perSecond*collectEvery.Seconds()), p.free())
 		since = time.Now()
 		before = allocated
 		near := next > defaultPercent && next >= percent-percent/8 && next <= percent+percent/4
