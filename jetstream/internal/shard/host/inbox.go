@@ -118,9 +118,6 @@ func (s *Shard) Waiting() int {
 	return n
 }
 
-// Backlog returns the size of the work that waits for the end of a pause, in bytes.
-func (st *Stream) Backlog() int64 { return st.backlog.size.bytes.Load() }
-
 // collect passes the items of the inbox to their streams, and returns its functions.
 func (s *Shard) collect() (funcs []func()) {
 	s.takeBatches(true)

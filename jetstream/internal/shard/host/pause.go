@@ -31,13 +31,6 @@ type pauses struct {
 	skipped  bool       // the last step has resumed no task, for the sake of a quiet stream
 }
 
-// pauseState is a stream's part of pauses.
-type pauseState struct {
-	suspended *coroutine // has the paused task; nil if the stream is not paused
-	step      uint64     // in which the task has paused
-	listed    bool       // in pauses.behind
-}
-
 // A task is a unit of work of one stream. Exactly one of items, work and do is set.
 type task struct {
 	items   []Item
@@ -129,12 +122,6 @@ func (st *Stream) execute(t *task) (more bool) {
 	return t.work.Run()
 }
 
-// Paused implements leader.Host.
-func (st *Stream) Paused() bool { return st.pause.suspended != nil }
-
-// behind reports whether a new request has to wait for earlier work of the stream.
-func (st *Stream) behind() bool { return st.Paused() || len(st.backlog.tasks) > 0 }
-
 // Run implements leader.Host.
 func (st *Stream) Run(w leader.Work) (more bool) { return st.perform(task{work: w}) }
 
@@ -202,13 +189,12 @@ func (st *Stream) proceed(c *coroutine) (more bool) {
 	p := &st.shard.pauses
 	p.current = c
 	p.spent = 0
-	st.pause.suspended = nil
+	st.enter(c)
 	c.next()
 	p.current = nil
 	if c.stream != nil {
 		st.shard.leaders.SwapEffects(&c.effects)
-		st.pause.suspended = c
-		st.pause.step = p.step
+		st.suspend(c, p.step)
 		p.enlist(st)
 		return false
 	}
@@ -230,7 +216,7 @@ func measureGrowth(st *Stream) {
 
 // resume is proceed for a paused stream. It waits for the end of offloaded work.
 func (st *Stream) resume() {
-	c := st.pause.suspended
+	c := st.suspended
 	if o := c.offloaded; o != nil {
 		o.run()
 		if c.blocked() {
@@ -316,8 +302,8 @@ func (c *coroutine) blocked() bool {
 }
 
 func (p *pauses) enlist(st *Stream) {
-	if !st.pause.listed {
-		st.pause.listed = true
+	if !st.listed {
+		st.listed = true
 		p.behind = append(p.behind, st)
 	}
 }
@@ -325,8 +311,8 @@ func (p *pauses) enlist(st *Stream) {
 // prune removes the streams that have caught up from behind.
 func (p *pauses) prune() {
 	p.behind = slices.DeleteFunc(p.behind, func(st *Stream) bool {
-		st.pause.listed = st.behind()
-		return !st.pause.listed
+		st.listed = st.behind()
+		return !st.listed
 	})
 }
 
@@ -364,12 +350,12 @@ func (s *Shard) resumeSome() (more bool) {
 	p := &s.pauses
 	served := 0
 	for k, st := range p.behind {
-		c := st.pause.suspended
+		c := st.suspended
 		if c == nil || (c.blocked() && !p.runToEnd) {
 			continue
 		}
 		more = true
-		if p.runToEnd || (st.pause.step != p.step && (served == 0 || (s.schedule.cost < sliceItems && !s.quietWaits()))) {
+		if p.runToEnd || (st.pausedIn != p.step && (served == 0 || (s.schedule.cost < sliceItems && !s.quietWaits()))) {
 			st.resume()
 			served = k + 1
 		}

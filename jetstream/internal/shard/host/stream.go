@@ -33,8 +33,8 @@ type Stream struct {
 	standsBy   atomic.Bool   // the replica takes part in a hand-over as the successor; the shard writes it
 	fence      atomic.Uint64 // the last result of Fence; the shard writes it
 
+	pauseState
 	arrivals arrivals
-	backlog  backlog
 	share    share
 
 	targets backpressure.Watch // releases the publishers that wait for handle.Republisher
@@ -55,7 +55,6 @@ type Stream struct {
 	epoch     Epoch
 	answering *call.Call // the request that the leader serves now; may be nil
 	meter     directory.Meter
-	pause     pauseState
 
 	byInterestAt int64 // see TookByInterest
 	awaited      int   // see Awaited
