@@ -152,7 +152,7 @@ func (s *site) drain() string {
 }
 
 // The tests in state_test.go have moves, changes of the leader, migrations and exports.
-func TestFatesOfLetters(t *testing.T) {
+func TestFatesOfDeadLetters(t *testing.T) {
 	t.Parallel()
 	for _, f := range fates {
 		t.Run(f.name, func(t *testing.T) {

@@ -40,7 +40,7 @@ func (s *site) knowsLetters(when string) {
 	}
 }
 
-func TestTargetKnowsRemovedLetters(t *testing.T) {
+func TestTargetKnowsRemovedDeadLetters(t *testing.T) {
 	t.Parallel()
 	const saved = "testdata/level2-ids.zip"
 	s := alone(t)
@@ -66,7 +66,7 @@ func TestTargetKnowsRemovedLetters(t *testing.T) {
 	s.becomes("files after the duplicate window", files, "1")
 }
 
-func TestTargetKnowsRemovedLettersWhenItGrows(t *testing.T) {
+func TestTargetKnowsRemovedDeadLettersWhenItGrows(t *testing.T) {
 	t.Parallel()
 	s := clustered(t, harness.ClusterOptions{})
 	s.removeLetters()

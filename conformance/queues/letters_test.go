@@ -34,7 +34,7 @@ func (s *site) reasonOf(seq uint64) string {
 		m.Header.Get("Peregrine-Detail"))
 }
 
-func TestWhenAMessageBecomesALetter(t *testing.T) {
+func TestWhenAMessageBecomesADeadLetter(t *testing.T) {
 	everywhere(t, func(s *site) {
 		s.stream(`"retention":"workqueue"`)
 		s.target("")
@@ -149,7 +149,7 @@ func TestTargetRefuses(t *testing.T) {
 	})
 }
 
-func TestLettersDoNotCircle(t *testing.T) {
+func TestDeadLettersDoNotCircle(t *testing.T) {
 	everywhere(t, func(s *site) {
 		s.stream("")
 		s.target("")
@@ -217,7 +217,7 @@ func TestRedriveIntoANewStream(t *testing.T) {
 }
 
 // Several rounds of dead letters are under way when the target becomes full.
-func TestManyLettersMeetAFullTarget(t *testing.T) {
+func TestManyDeadLettersMeetAFullTarget(t *testing.T) {
 	everywhere(t, func(s *site) {
 		const all, room = 1000, 600
 		s.stream("")

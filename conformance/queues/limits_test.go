@@ -11,7 +11,7 @@ import (
 )
 
 // The headers of a dead letter push these messages over the limits for clients.
-func TestLargestMessagesBecomeLettersAndReturn(t *testing.T) {
+func TestLargestMessagesBecomeDeadLettersAndReturn(t *testing.T) {
 	t.Parallel()
 	s := alone(t)
 	s.stream("")
@@ -47,7 +47,7 @@ func TestLargestMessagesBecomeLettersAndReturn(t *testing.T) {
 }
 
 // Each dead letter fills a list of its own, and the worker waits already.
-func TestLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
+func TestDeadLettersOfAKeyReturnInTheOrderOfTheStream(t *testing.T) {
 	t.Parallel()
 	s := alone(t)
 	s.stream("")

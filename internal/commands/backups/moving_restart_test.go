@@ -68,7 +68,7 @@ func TestStreamThatIsNotServedStaysATarget(t *testing.T) {
 	}
 }
 
-func TestLettersInARecoveringStreamAreNeverLost(t *testing.T) {
+func TestDeadLettersInARecoveringStreamAreNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
@@ -93,7 +93,7 @@ func (s *site) redriveAfterLastPoint() *backuprepo.Point {
 	return before
 }
 
-func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
+func TestDeadLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
@@ -113,7 +113,7 @@ func TestLetterRedrivenBeforeARestartIsNeverLost(t *testing.T) {
 }
 
 // The upload of the dead letters lasts for many points of the jobs.
-func TestLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
+func TestDeadLettersOfAFormerConsumerStayATargetUntilTheyAreUploaded(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)

@@ -49,7 +49,7 @@ func TestIdleStreamDropsATargetThatIsGone(t *testing.T) {
 }
 
 // Each stream gets a full backup with the new key, and that of JOBS takes many rounds.
-func TestLetterRedrivenBeforeAKeyRotationIsNeverLost(t *testing.T) {
+func TestDeadLetterRedrivenBeforeAKeyRotationIsNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	settings.Key = strings.Repeat("a", 32)
@@ -71,7 +71,7 @@ func TestLetterRedrivenBeforeAKeyRotationIsNeverLost(t *testing.T) {
 	poll.Until(t, patience, "a restore without the letter", func() bool { return s.choicesAt(math.MaxInt64)["DLQ"].Msgs == 0 })
 }
 
-func TestLettersInARecreatedAndRecoveringStreamAreNeverLost(t *testing.T) {
+func TestDeadLettersInARecreatedAndRecoveringStreamAreNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)

@@ -105,7 +105,7 @@ func TestMovingMessagesAreNeverLost(t *testing.T) {
 }
 
 // Each job fails again after each redrive.
-func TestCirclingLettersAreNeverLost(t *testing.T) {
+func TestCirclingDeadLettersAreNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
@@ -118,7 +118,7 @@ func TestCirclingLettersAreNeverLost(t *testing.T) {
 }
 
 // The stream is so much larger than the rate that its point comes in a later index than that of the dead letters.
-func TestRedrivenLetterIsNeverLost(t *testing.T) {
+func TestRedrivenDeadLetterIsNeverLost(t *testing.T) {
 	t.Parallel()
 	b, settings := newPlace()
 	s := start(t, t.TempDir(), settings)
@@ -189,7 +189,7 @@ func indexOf(repository map[string][]byte, p *backuprepo.Point) string {
 	return ""
 }
 
-func TestLettersOfAFormerConsumerAreNeverLost(t *testing.T) {
+func TestDeadLettersOfAFormerConsumerAreNeverLost(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		_, settings := newPlace()
@@ -266,7 +266,7 @@ func TestJobsForAnotherAccountAreNeverLost(t *testing.T) {
 	}
 }
 
-func TestLettersInARecreatedStreamAreNeverLost(t *testing.T) {
+func TestDeadLettersInARecreatedStreamAreNeverLost(t *testing.T) {
 	t.Parallel()
 	_, settings := newPlace()
 	s := start(t, t.TempDir(), settings)

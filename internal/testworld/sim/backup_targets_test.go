@@ -38,7 +38,7 @@ func (c *scene) createUnreplicated(name, settings string) *node.Node {
 }
 
 // The new leader of JOBS has never seen the consumer. The leader of DLQ answers, but uploads nothing.
-func TestLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
+func TestDeadLetterOfAFormerConsumerOnAnotherServerIsNeverLost(t *testing.T) {
 	play(t, 0, 1, func(c *scene) {
 		settings := node.Draw(c.Random("settings of a backup"), 3)
 		roomy(&settings)

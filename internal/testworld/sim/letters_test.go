@@ -7,7 +7,7 @@ import (
 	"peregrine/internal/testworld/sim/node"
 )
 
-func TestLetterWaitsUntilItsFailureIsSafe(t *testing.T) { play(t, 3, 3, failWhileDisksWait) }
+func TestDeadLetterWaitsUntilItsFailureIsSafe(t *testing.T) { play(t, 3, 3, failWhileDisksWait) }
 
 // failWhileDisksWait terminates a message that no replica can record as failed yet. After a crash the message would be delivered again,
 // so its dead letter must not leave. Random runs hardly show this, because the dead letter would have to be stored before the failure is.

@@ -119,7 +119,7 @@ func (w traceFunc) Write(line []byte) (int, error) {
 }
 
 // Each job fails again after each redrive. The streams have different leaders, which change.
-func TestCirclingLettersInAClusterAreNeverLost(t *testing.T) {
+func TestCirclingDeadLettersInAClusterAreNeverLost(t *testing.T) {
 	playBackup(t, 3, time.Second, time.Hour, func(c *scene, repository *node.Repository) {
 		c.call("STREAM.CREATE.DLQ", `{"name":"DLQ","subjects":["$DLQ.>"],"num_replicas":3}`, nil)
 		c.call("STREAM.CREATE.JOBS", `{"name":"JOBS","retention":"workqueue","num_replicas":3}`, nil)

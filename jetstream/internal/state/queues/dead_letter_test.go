@@ -14,7 +14,7 @@ import (
 )
 
 // A message comes out of its dead letter as it went in, and none of its headers acts on the target.
-func FuzzLetter(f *testing.F) {
+func FuzzDeadLetter(f *testing.F) {
 	for _, name := range []string{"Colour", "Nats-Msg-Id", "Nats-TTL", "Nats-Expected-Stream", "Nats-Sequence", "Peregrine-Reason",
 		"Peregrine-Original-Nats-TTL"} {
 		f.Add(name, "7", []byte("payload"))
