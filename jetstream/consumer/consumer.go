@@ -223,7 +223,7 @@ func (c *Consumer) skipEarly() {
 	}
 }
 
-// Stored reports a new message that matches the filter. at is its timestamp. Call Run afterwards, unless AwaitsPull.
+// Stored reports a new message that matches the filter. at is its timestamp. Call Run afterwards, unless AwaitsClient.
 func (c *Consumer) Stored(seq store.Seq, at int64) {
 	if c.early {
 		c.early = at < c.cfg.NotBefore
@@ -241,9 +241,33 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 	}
 }
 
-// AwaitsPull reports whether Run has no work for a new message before the next pull request.
-func (c *Consumer) AwaitsPull() bool {
-	return c.clients.requests.len == 0 && c.keys == nil && !c.halfResumed && !c.retrying && len(c.transit.open()) == 0 && !c.cfg.Push()
+// AwaitsClient reports whether Run has no work for a new message before the next pull request or subscriber.
+func (c *Consumer) AwaitsClient() bool {
+	return c.clients.requests.len == 0 && !c.clients.push.active && c.keys == nil && !c.halfResumed && !c.retrying &&
+		len(c.transit.open()) == 0
+}
+
+// A Resumer is a Port whose owner calls Suspend.
+type Resumer interface {
+	// Resume ends a suspension, if there is one.
+	Resume()
+}
+
+// Suspend reports whether the caller may omit Stored from now on, and Removed for sequences from below on. That ends with the next
+// Run, Update or Reset, and with Resumer.Resume. The consumer then has to count its messages again. So it agrees only if the reports
+// since its last use have cost as much as its last count.
+func (c *Consumer) Suspend(reports uint64) (below store.Seq, ok bool) {
+	const reportSteps = 4
+	hasCopies := c.prefetch.ahead != nil || c.prefetch.listed != nil
+	startsLater := c.early || c.next > c.lastStored()
+	if !c.AwaitsClient() || hasCopies || startsLater || reports*reportSteps < c.countSteps {
+		return 0, false
+	}
+	c.counted = false
+	if c.Oldest() < c.next {
+		return c.next, true
+	}
+	return 0, true
 }
 
 // Oldest returns the lowest sequence whose removal concerns the consumer.
@@ -384,7 +408,12 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 // count returns the number of messages that wait for their first delivery. It computes numPending first if necessary.
 func (c *Consumer) count() uint64 {
 	if !c.counted {
+		if port, ok := c.port.(Resumer); ok {
+			port.Resume()
+		}
+		before := c.msgs.Steps()
 		n, err := c.msgs.NumPending(c.cfg.Filter, c.next, false)
+		c.countSteps = c.msgs.Steps() - before
 		c.numPending = n
 		c.counted = err == nil
 		c.hint = 0

@@ -8,6 +8,7 @@ type progress struct {
 	numPending uint64    // number of matching messages from next on, if counted is set
 	hint       store.Seq // while counted is set, no message from next up to it matches; 0: unknown
 	drained    store.Seq // the stream's last sequence when nothing was left to deliver
+	countSteps uint64    // the cost of the last computation of numPending
 
 	counted     bool // false if numPending has to be computed again
 	retrying    bool // a message was unavailable since the last Tick

@@ -94,9 +94,7 @@ func (s *Stream) applyStore(op *Op, out *Effects) (store.Seq, error) {
 		return 0, err
 	}
 	s.ids.remember(op, m.Seq)
-	for _, member := range s.members.match(op.Subject) {
-		member.consumer.Stored(m.Seq, op.Time)
-	}
+	s.members.tellStored(op.Subject, m.Seq, op.Time)
 	if s.config.AllowMsgSchedules && len(m.Header) > 0 {
 		s.schedule(&m)
 	}

@@ -424,7 +424,7 @@ func (d *Decider) checkRoom(m *Message, batch *buffered) *api.Error {
 		}
 	}
 	scheduled := d.config.AllowMsgSchedules && h.Has(api.HeaderSchedule)
-	if d.config.Retention == api.RetentionInterest && !scheduled && len(d.members.match(op.Subject)) == 0 {
+	if d.config.Retention == api.RetentionInterest && !scheduled && !d.members.wants(op.Subject) {
 		op.Kind = OpSkip
 		op.Header = nil
 		op.Payload = nil

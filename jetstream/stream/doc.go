@@ -36,8 +36,8 @@
 //
 //	I1 A refused message changes nothing, and its message id is not recorded.
 //	I2 Copies that apply the same operations in the same order are identical.
-//	I3 A member is notified exactly once of each stored message that matches one of its filters, and of no other message.
-//	   The cost is proportional to the number of matching members.
+//	I3 An active member is notified exactly once of each stored message that matches one of its filters, and of no other message.
+//	   The cost is proportional to the number of these members. A member without clients may be suspended, see members.go.
 //	I4 In an interest stream, a message that no member needs is removed immediately or by Sweep.
 //	I5 A partial atomic batch is never visible. If a crash leaves one, the next startup removes it. Messages that the batch
 //	   replaces are removed after its last message is stored.

@@ -11,10 +11,16 @@ import (
 var lightHeaders = api.SetOf(api.HeaderMsgID, api.HeaderExpectedStream, api.HeaderExpectedLastSeq,
 	api.HeaderExpectedLastSubjectSeq, api.HeaderExpectedLastMsgID)
 
+// lightMembers is the number of active matching members up to which a publish counts as light.
+const lightMembers = 256
+
 // Light reports whether Publish of m reads no file and takes little time. It changes nothing
 // that a client can see.
 func (s *Stream) Light(m *Message) bool {
 	if s.decider.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) || m.delivered() {
+		return false
+	}
+	if len(s.members.all) > lightMembers && len(s.members.active.match(m.Subject)) > lightMembers {
 		return false
 	}
 	s.decider.read(m.Header)

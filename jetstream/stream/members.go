@@ -1,8 +1,6 @@
 package stream
 
 import (
-	"slices"
-
 	"peregrine/jetstream/store"
 	"peregrine/sublist"
 )
@@ -29,29 +27,35 @@ type Consumer interface {
 	Needs(seq store.Seq) bool
 }
 
-// A Member is a consumer of a stream with its filters.
-type Member struct {
-	consumer Consumer
-	filters  []string // none: all messages
-	hidden   bool     // clients do not see it in the number of consumers
-	at       int      // index in members.all
-	stamp    uint64   // number of the last match that included it
+// A suspender is a Consumer that can do without the reports of single messages while no client reads from it.
+type suspender interface {
+	// Suspend reports whether the consumer does so until Stream.Resume. It has had so many reports since the last Resume. It still
+	// needs Removed for sequences before below.
+	Suspend(reports uint64) (below store.Seq, ok bool)
 }
 
-// members finds the consumers for a subject. Consumers with filters are in a subject
-// list, so the cost of a message depends on the number of matching consumers, not on
-// the number of all.
+// A Member is a consumer of a stream with its filters.
+type Member struct {
+	consumer  Consumer
+	filters   []string // none: all messages
+	hidden    bool     // clients do not see it in the number of consumers
+	suspended bool     // it is in members.suspended instead of members.active
+	at        int      // index in members.all
+	everyAt   int      // index in memberIndex.every
+	stamp     uint64   // number of the last match that included it
+	reports   uint64   // calls of Stored since the last Resume
+}
+
+// members has the consumers of a stream. The cost of a message depends on the number of active members that it matches.
 type members struct {
-	all   []*Member
-	every []*Member // members without filters
-	list  any       // members with filters, by filter; nil if there are none. See filtersOf.
+	all       []*Member
+	active    memberIndex
+	suspended memberIndex
+	// suspendedBelow is above all sequences whose removal concerns a suspended member.
+	suspendedBelow store.Seq
 
-	visible int // number of members that are not hidden
-
-	result  sublist.Result[Member]
-	found   []*Member
-	stamp   uint64
-	subject []byte // of the last matchString
+	visible int    // number of members that are not hidden
+	subject []byte // of the last call of bytesOf
 
 	// floor is at most the lowest Oldest of all members, so the removal of a message
 	// below it concerns none of them. It is computed again after as many removals as
@@ -60,34 +64,26 @@ type members struct {
 	patience int
 }
 
-// add adds a member. Errors: sublist.ErrInvalidSubject for an invalid filter.
+const (
+	// A suspended consumer has to count its messages again, which may take long. So members are suspended only for a message that
+	// matches more than fewMembers.
+	fewMembers = 8
+	// suspendEvery is the number of reports between two calls of Suspend. It is also about the cost of moving one filter.
+	suspendEvery = 32
+)
+
+// add adds an active member. Errors: sublist.ErrInvalidSubject for an invalid filter.
 func (ms *members) add(m *Member) error {
-	if len(m.filters) == 0 {
-		ms.every = append(ms.every, m)
-	} else if err := ms.enlist(m); err != nil {
+	if err := ms.active.add(m); err != nil {
 		return err
 	}
+	m.suspended = false
 	m.at = len(ms.all)
 	ms.all = append(ms.all, m)
 	if !m.hidden {
 		ms.visible++
 	}
 	ms.floor = 0
-	return nil
-}
-
-func (ms *members) enlist(m *Member) error {
-	if ms.list == nil {
-		ms.list = sublist.New[Member](sublist.Options{Shards: 1})
-	}
-	for i, filter := range m.filters {
-		if err := filtersOf(ms).Insert(filter, "", 0, 1, m); err != nil {
-			for _, filter := range m.filters[:i] {
-				filtersOf(ms).Remove(filter, "", m)
-			}
-			return err
-		}
-	}
 	return nil
 }
 
@@ -100,45 +96,63 @@ func (ms *members) remove(m *Member) {
 	if !m.hidden {
 		ms.visible--
 	}
-	if len(m.filters) == 0 {
-		i := slices.Index(ms.every, m)
-		ms.every = slices.Delete(ms.every, i, i+1)
+	ms.indexOf(m).remove(m)
+	m.suspended = false
+}
+
+func (ms *members) indexOf(m *Member) *memberIndex {
+	if m.suspended {
+		return &ms.suspended
 	}
-	for _, filter := range m.filters {
-		filtersOf(ms).Remove(filter, "", m)
-	}
-	if len(ms.every) == len(ms.all) {
-		ms.list = nil
-		ms.result = sublist.Result[Member]{}
-		ms.found = nil
+	return &ms.active
+}
+
+// toggle moves a member to the other index.
+func (ms *members) toggle(m *Member) {
+	ms.indexOf(m).remove(m)
+	m.suspended = !m.suspended
+	_ = ms.indexOf(m).add(m) // the first index has accepted the filters
+}
+
+// Resume makes the stream report all matching messages to a member again. It must not be called within a call of a Consumer.
+func (s *Stream) Resume(m *Member) {
+	m.reports = 0
+	if m.suspended {
+		s.members.toggle(m)
 	}
 }
 
-// match returns the members for a subject, each once. The slice is valid until the next
-// match.
-func (ms *members) match(subject []byte) []*Member {
-	if ms.list == nil {
-		return ms.every
-	}
-	filtersOf(ms).Match(subject, &ms.result)
-	if len(ms.every) == 0 && len(ms.result.Plain) < 2 {
-		return ms.result.Plain
-	}
-	ms.stamp++
-	ms.found = append(ms.found[:0], ms.every...)
-	for _, m := range ms.result.Plain {
-		if m.stamp != ms.stamp { // several of its filters may match
-			m.stamp = ms.stamp
-			ms.found = append(ms.found, m)
+// tellStored reports a new message to the active members, and suspends those that have no use for such reports.
+func (ms *members) tellStored(subject []byte, seq store.Seq, now int64) {
+	var idle []*Member
+	found := ms.active.match(subject)
+	for _, m := range found {
+		m.consumer.Stored(seq, now)
+		m.reports++
+		if m.reports%suspendEvery != 0 || len(found) <= fewMembers || m.reports/suspendEvery < uint64(len(m.filters)) {
+			continue
+		}
+		if c, ok := m.consumer.(suspender); ok {
+			if below, ok := c.Suspend(m.reports); ok {
+				ms.suspendedBelow = max(ms.suspendedBelow, below)
+				idle = append(idle, m)
+			}
 		}
 	}
-	return ms.found
+	for _, m := range idle {
+		ms.toggle(m)
+	}
 }
 
-// matchString is match for a subject from the store.
-func (ms *members) matchString(subject string) []*Member {
+// wants reports whether any member matches a subject.
+func (ms *members) wants(subject []byte) bool {
+	return ms.active.matchesAny(subject) || ms.suspended.matchesAny(subject)
+}
+
+// bytesOf returns a subject from the store as bytes, which are valid until the next call.
+func (ms *members) bytesOf(subject string) []byte {
 	ms.subject = append(ms.subject[:0], subject...)
-	return ms.match(ms.subject)
+	return ms.subject
 }
 
 // concerned reports whether the removal of a message may concern any member.
@@ -156,6 +170,93 @@ func (ms *members) concerned(seq store.Seq) bool {
 	return seq >= ms.floor
 }
 
-// filtersOf returns ms.list. The list's type appears in no field or method, because otherwise each importer of this package
+// memberIndex finds members by subject.
+type memberIndex struct {
+	every    []*Member // members without filters
+	list     any       // members with filters, by filter; nil if there are none. See filtersOf.
+	result   sublist.Result[Member]
+	found    []*Member
+	stamp    uint64
+	neededBy int // position in the last match of the member that needs has found
+}
+
+func (ix *memberIndex) add(m *Member) error {
+	m.stamp = 0
+	if len(m.filters) == 0 {
+		m.everyAt = len(ix.every)
+		ix.every = append(ix.every, m)
+	} else if ix.list == nil {
+		ix.list = sublist.New[Member](sublist.Options{Shards: 1})
+	}
+	for _, filter := range m.filters {
+		if err := filtersOf(ix).Insert(filter, "", 0, 1, m); err != nil {
+			ix.remove(m)
+			return err
+		}
+	}
+	return nil
+}
+
+func (ix *memberIndex) remove(m *Member) {
+	if len(m.filters) == 0 {
+		last := len(ix.every) - 1
+		ix.every[m.everyAt] = ix.every[last]
+		ix.every[m.everyAt].everyAt = m.everyAt
+		ix.every[last] = nil
+		ix.every = ix.every[:last]
+		return
+	}
+	for _, filter := range m.filters {
+		filtersOf(ix).Remove(filter, "", m)
+	}
+	if filtersOf(ix).Stats().Subscriptions == 0 {
+		*ix = memberIndex{every: ix.every}
+	}
+}
+
+// match returns the members for a subject, each once. The slice is valid until the next match or change.
+func (ix *memberIndex) match(subject []byte) []*Member {
+	if ix.list == nil {
+		return ix.every
+	}
+	filtersOf(ix).Match(subject, &ix.result)
+	if len(ix.result.Plain) == 0 {
+		return ix.every
+	}
+	if len(ix.every) == 0 && len(ix.result.Plain) == 1 {
+		return ix.result.Plain
+	}
+	ix.stamp++
+	ix.found = append(ix.found[:0], ix.every...)
+	for _, m := range ix.result.Plain {
+		if m.stamp != ix.stamp { // several of its filters may match
+			m.stamp = ix.stamp
+			ix.found = append(ix.found, m)
+		}
+	}
+	return ix.found
+}
+
+func (ix *memberIndex) matchesAny(subject []byte) bool {
+	return len(ix.every) > 0 || (ix.list != nil && filtersOf(ix).HasInterest(subject))
+}
+
+// needs reports whether a member other than done needs a message. The slowest member usually needs the next one too, so the
+// search begins at the result of the last one.
+func (ix *memberIndex) needs(subject []byte, seq store.Seq, done *Member) bool {
+	found := ix.match(subject)
+	for range found {
+		if ix.neededBy >= len(found) {
+			ix.neededBy = 0
+		}
+		if m := found[ix.neededBy]; m != done && m.consumer.Needs(seq) {
+			return true
+		}
+		ix.neededBy++
+	}
+	return false
+}
+
+// filtersOf returns ix.list. The list's type appears in no field or method, because otherwise each importer of this package
 // would compile the list's methods again.
-func filtersOf(ms *members) *sublist.List[Member] { return ms.list.(*sublist.List[Member]) }
+func filtersOf(ix *memberIndex) *sublist.List[Member] { return ix.list.(*sublist.List[Member]) }

@@ -23,7 +23,7 @@ func TestMembersMatch(t *testing.T) {
 	check := func(subject string, want ...*Member) {
 		t.Helper()
 		got := make(map[*Member]int)
-		for _, m := range ms.match([]byte(subject)) {
+		for _, m := range ms.active.match([]byte(subject)) {
 			got[m]++
 		}
 		for _, m := range want {
@@ -48,7 +48,7 @@ func TestMembersMatch(t *testing.T) {
 	ms.remove(star)
 	ms.remove(both)
 	check("a.b", every)
-	if ms.list != nil {
+	if ms.active.list != nil {
 		t.Error("the list of filters stays")
 	}
 	if err := ms.add(&Member{consumer: &quietConsumer{}, filters: []string{"a", "b..c"}}); err == nil {

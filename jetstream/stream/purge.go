@@ -3,6 +3,7 @@ package stream
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 
 	"peregrine/jetstream/api"
@@ -105,7 +106,12 @@ func (s *Stream) applyPurge(filter string, below store.Seq, keep uint64, now int
 func (s *Stream) tellPassed(filter string, purged store.Filter, now int64) {
 	first, last := s.messages.Bounds()
 	below := store.Seq(0) // found when a member needs it
-	for _, m := range s.members.all {
+	affected := s.members.all
+	if sublist.IsValidPublishSubject(filter) { // each rollup and each schedule purges one subject
+		subject := s.members.bytesOf(filter)
+		affected = slices.Concat(s.members.active.match(subject), s.members.suspended.match(subject))
+	}
+	for _, m := range affected {
 		s.messages.Spend(1)
 		all, some := len(m.filters) > 0, len(m.filters) == 0
 		for _, f := range m.filters {

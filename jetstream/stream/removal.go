@@ -77,21 +77,29 @@ func (s *Stream) tellRemovals(now int64) {
 		r.overflowed = false
 		s.tellPurge(now)
 	}
-	for i := range r.list {
-		seq := r.list[i].seq
-		for _, member := range s.members.matchString(r.list[i].subject) {
-			if seq < member.consumer.Oldest() {
-				continue
-			}
-			if c, ok := member.consumer.(subjectConsumer); ok {
-				c.RemovedOn(r.list[i].subject, seq, now)
-			} else {
-				member.consumer.Removed(seq, now)
-			}
+	for _, removed := range r.list {
+		subject := s.members.bytesOf(removed.subject)
+		removed.tell(s.members.active.match(subject), now)
+		if removed.seq < s.members.suspendedBelow {
+			removed.tell(s.members.suspended.match(subject), now)
 		}
 	}
 	clear(r.list)
 	r.list = r.list[:0]
+}
+
+// tell reports the removal to those members that it concerns.
+func (r removal) tell(members []*Member, now int64) {
+	for _, member := range members {
+		if r.seq < member.consumer.Oldest() {
+			continue
+		}
+		if c, ok := member.consumer.(subjectConsumer); ok {
+			c.RemovedOn(r.subject, r.seq, now)
+		} else {
+			member.consumer.Removed(r.seq, now)
+		}
+	}
 }
 
 // markAll publishes the delete markers that are due. That may remove further

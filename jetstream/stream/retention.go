@@ -79,6 +79,7 @@ func (s *Stream) Refilter(m *Member, filters []string, now int64) error {
 // messages again, or none of those before its new position.
 func (s *Stream) Moved(m *Member) {
 	s.members.floor = 0
+	s.Resume(m)
 	if s.retention() == api.RetentionInterest {
 		s.sweepFor(m.filters, 0)
 	}
@@ -114,15 +115,14 @@ func (s *Stream) removeSettled(m *Member, seq store.Seq, now int64, out *Effects
 
 // needed reports whether a message has to stay for a member other than done, or for the scheduler.
 func (s *Stream) needed(subject string, seq store.Seq, done *Member) (bool, error) {
-	for _, m := range s.members.matchString(subject) {
-		if m != done && m.consumer.Needs(seq) {
-			return true, nil
-		}
+	name := s.members.bytesOf(subject)
+	if s.members.active.needs(name, seq, done) || s.members.suspended.needs(name, seq, done) {
+		return true, nil
 	}
-	if !s.config.AllowMsgSchedules || s.messages.LastOf(s.members.subject) != seq {
+	if !s.config.AllowMsgSchedules || s.messages.LastOf(name) != seq {
 		return false, nil
 	}
-	return s.decider.isSchedule(s.members.subject, nil)
+	return s.decider.isSchedule(name, nil)
 }
 
 // Recheck makes Sweep examine all messages of a stream with interest retention. It is for

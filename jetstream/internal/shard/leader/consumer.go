@@ -220,6 +220,7 @@ func (c *Consumer) run(budget int) (more bool) {
 		return false
 	}
 	c.set.warmUp(c)
+	c.Resume()
 	c.collect()
 	c.followFeatureFlags()
 	c.rules.Throttle(c.stream.tooManyPending())
@@ -274,10 +275,25 @@ func (c *Consumer) Stored(seq store.Seq, now int64) {
 	c.wakeIfUsed()
 }
 
-// wakeIfUsed is wake after a change of the stream. A consumer that waits for a pull request has nothing to do.
+// wakeIfUsed is wake after a change of the stream. A consumer that waits for a client has nothing to do.
 func (c *Consumer) wakeIfUsed() {
-	if !c.ready && (len(c.settled) > 0 || c.queue != nil || !c.rules.AwaitsPull()) {
+	if !c.ready && (len(c.settled) > 0 || !c.rules.AwaitsClient()) {
 		c.wake()
+	}
+}
+
+// Suspend lets the stream stop its reports, see consumer.Consumer.Suspend.
+func (c *Consumer) Suspend(reports uint64) (below store.Seq, ok bool) {
+	if c.ready {
+		return 0, false
+	}
+	return c.rules.Suspend(reports)
+}
+
+// Resume implements consumer.Resumer.
+func (c *Consumer) Resume() {
+	if c.member != nil {
+		c.stream.rules.Resume(c.member)
 	}
 }
 
@@ -288,6 +304,9 @@ func (c *Consumer) Removed(seq store.Seq, now int64) { c.RemovedOn("", seq, now)
 func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
 	c.rules.RemovedOn(subject, seq, now)
 	c.markDirty()
+	if c.queue != nil && seq <= c.asset.State.Delivered().Stream { // a dead letter may be lost
+		c.wake()
+	}
 	c.wakeIfUsed()
 }
 

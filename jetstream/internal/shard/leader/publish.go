@@ -75,13 +75,9 @@ func (s *Stream) appendAck(dst []byte, ack *api.PubAck) []byte {
 	return ack.AppendAfter(append(dst, s.ackHead...))
 }
 
-// lightConsumers is the number of consumers up to which a publish counts as light. Each consumer may
-// have to count each message.
-const lightConsumers = 256
-
 // Light reports whether Publish of m uses only memory and takes little time, and needs no EndPublishes.
 func (s *Stream) Light(m *stream.Message) bool {
-	return len(s.consumers) <= lightConsumers && s.offset == s.set.offset && s.rules.Light(m)
+	return s.offset == s.set.offset && s.rules.Light(m)
 }
 
 // refusedEvery is the time between two log lines about messages that one stream refuses.
