@@ -76,8 +76,8 @@ func TestReadingNewestAhead(t *testing.T) {
 	seeds.Each(t, 10, func(t *testing.T, seed uint64) { readingAhead(t, seed, 4500) })
 }
 
-func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
-	rnd := rand.New(rand.NewPCG(seed, 0))
+// coldMessages returns a store with n messages on disk.
+func coldMessages(t *testing.T, n store.Seq, size int, now int64) *store.Messages {
 	disk := simfs.NewMem()
 	if err := disk.MkdirAll("s"); err != nil {
 		t.Fatal(err)
@@ -92,15 +92,22 @@ func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
 			msgs.Finish(j)
 		}
 	}
-	const n = 5000
-	now := int64(time.Hour)
-	for i := range store.Seq(n) {
-		if _, err := msgs.Append(&store.Message{Subject: fmt.Append(nil, "s.", i), Payload: []byte(payloadOf(i + 1)), Time: now}); err != nil {
+	for i := range n {
+		m := store.Message{Subject: fmt.Append(nil, "s.", i), Payload: fmt.Appendf(nil, "%0*d", size, i+1), Time: now}
+		if _, err := msgs.Append(&m); err != nil {
 			t.Fatal(err)
 		}
 		work()
 	}
 	msgs.Trim(0)
+	return msgs
+}
+
+func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
+	rnd := rand.New(rand.NewPCG(seed, 0))
+	const n = 5000
+	now := int64(time.Hour)
+	msgs := coldMessages(t, n, 100, now)
 	port := &cold{t: t}
 	c := New(Options{Name: "C", Config: &Config{Stream: "S", DeliverSubject: "d"}, Start: Start{Next: 1, Bound: bound},
 		Messages: &msgs.Queries, State: store.NewMemoryConsumer(nil), Port: port, Fresh: true}, now)
@@ -138,4 +145,39 @@ func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
 	if len(port.seqs)+len(removed) != n || beside == 0 {
 		t.Fatalf("%d messages came, %d were removed; %d times some came while others were read", len(port.seqs), len(removed), beside)
 	}
+}
+
+// scarce is a cold port whose consumer may keep only one message.
+type scarce struct {
+	cold
+	requested int
+}
+
+func (*scarce) ReadBytes() int        { return 1300 }
+func (*scarce) WindowBytes() int      { return 1 << 20 }
+func (p *scarce) RequestedBytes() int { return p.requested }
+
+func (*scarce) Deliver(*Delivery) {}
+
+func TestWaitingBatchTakesOneRead(t *testing.T) {
+	f := func(requested, wantReads, wantMessages int) {
+		t.Helper()
+		now := int64(time.Hour)
+		msgs := coldMessages(t, 200, 1000, now)
+		port := &scarce{cold: cold{t: t}, requested: requested}
+		c := New(Options{Name: "C", Config: &Config{Stream: "S"}, Start: Start{Next: 1},
+			Messages: &msgs.Queries, State: store.NewMemoryConsumer(nil), Port: port, Fresh: true}, now)
+		c.Pull(&Request{To: "inbox", Batch: 10}, now)
+		reads, messages := 0, 0
+		for c.Run(now, 100); len(port.views) > 0; c.Run(now, 100) {
+			reads++
+			messages += len(port.views)
+			port.read(c)
+		}
+		if got := c.state.Delivered().Stream; got != 10 || reads != wantReads || messages != wantMessages {
+			t.Errorf("%d deliveries took %d reads of %d messages, want 10, %d and %d", got, reads, messages, wantReads, wantMessages)
+		}
+	}
+	f(1<<20, 1, 10)
+	f(0, 11, 11) // one of them is read ahead
 }

@@ -12,6 +12,8 @@ import (
 type Limiter interface {
 	// ReadBytes returns the size of the messages of one Fetch. A larger message is read alone.
 	ReadBytes() int
+	// RequestedBytes returns the size up to which a Fetch may exceed ReadBytes, if a pull request waits for all its messages.
+	RequestedBytes() int
 	// WindowBytes returns the size beyond which the window of flow control does not grow.
 	WindowBytes() int
 }
@@ -47,7 +49,7 @@ type lookahead struct {
 	entries []entry
 	head    int
 	latest  int       // where the entries of the last search begin
-	cool    bool      // that search found messages on disk
+	cool    bool      // that search found messages on disk, so the next one begins early
 	newest  bool      // the entries are of Consumer.skip
 	want    int       // number of messages for the next search; 0: aheadMin
 	from    store.Seq // the sequence at which the next search begins

@@ -64,6 +64,6 @@ func (f *prefetch) readNewest(skip *seqList) {
 		end = seq + 1
 	}
 	if end != 0 {
-		f.add(views, end)
+		f.add(views, end, nil)
 	}
 }

@@ -16,8 +16,8 @@ type prefetch struct {
 }
 
 // following reads the next message that was not examined yet into m. If there is none, seq is the last sequence that was
-// examined. demand is the number of messages that are worth a first read.
-func (f *prefetch) following(p *progress, m *store.Message, demand int) (seq store.Seq, result outcome) {
+// examined.
+func (f *prefetch) following(p *progress, m *store.Message, clients *Clients) (seq store.Seq, result outcome) {
 	for {
 		if seq, result = f.ahead.first(m); result != nothing {
 			if result == found && f.readsAhead(m) {
@@ -33,7 +33,7 @@ func (f *prefetch) following(p *progress, m *store.Message, demand int) (seq sto
 			_, p.drained = f.msgs.Bounds()
 			return p.drained, nothing
 		}
-		if !f.lookAhead(p, demand) {
+		if !f.lookAhead(p, clients) {
 			return max(p.next, 1) - 1, nothing
 		}
 	}
@@ -41,11 +41,11 @@ func (f *prefetch) following(p *progress, m *store.Message, demand int) (seq sto
 
 // lookAhead looks up the next messages and starts reading those that are on
 // disk. It returns false if there are none.
-func (f *prefetch) lookAhead(p *progress, demand int) bool {
+func (f *prefetch) lookAhead(p *progress, clients *Clients) bool {
 	l := f.ahead
 	if l == nil {
 		l = newLookahead()
-		l.want = min(demand, aheadMin)
+		l.want = min(clients.demand(), aheadMin)
 	}
 	from := max(p.searchStart(), l.from)
 	var expected uint64
@@ -73,7 +73,7 @@ func (f *prefetch) lookAhead(p *progress, demand int) bool {
 		return false
 	}
 	f.ahead = l
-	f.add(views, next)
+	f.add(views, next, clients.requests.first)
 	return true
 }
 
@@ -91,7 +91,7 @@ func (f *prefetch) readOn(p *progress) {
 		return
 	}
 	if views, next, err := f.msgs.Views(f.cfg.Filter, l.from, l.room(f.readBytes())); err == nil && len(views) > 0 {
-		f.add(views, next)
+		f.add(views, next, nil)
 	}
 }
 
@@ -112,9 +112,14 @@ func (f *prefetch) readBytes() int {
 	return aheadBytes
 }
 
-// add appends views to the lookahead, as many as readBytes allows. next is the sequence after them.
-func (f *prefetch) add(views []store.View, next store.Seq) {
-	n := within(views, f.readBytes())
+// add appends views to the lookahead, as many as readBytes allows. next is the sequence after them. waiting is the request
+// that gets the first of them, or nil. Its messages leave at once, so one read may have more of them.
+func (f *prefetch) add(views []store.View, next store.Seq, waiting *request) {
+	kept := within(views, f.readBytes())
+	n := kept
+	if l, ok := f.port.(Limiter); ok && waiting != nil && n < min(waiting.Batch, len(views)) && !views[0].Hot() {
+		n = max(n, within(views[:min(waiting.Batch, len(views))], l.RequestedBytes()))
+	}
 	f.ahead.learn(views, n)
 	if n < len(views) {
 		next = views[n].Seq()
@@ -124,6 +129,9 @@ func (f *prefetch) add(views []store.View, next store.Seq) {
 	if cold := f.ahead.fill(views, next); len(cold) > 0 {
 		f.port.Fetch(cold, false)
 		clear(cold)
+	}
+	if n > kept { // memory is too scarce to read ahead
+		f.ahead.cool = false
 	}
 	clear(views) // they would keep messages in memory
 }

@@ -159,7 +159,7 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 	if next, result := c.newest(); result != nothing {
 		return next, result
 	}
-	seq, result := c.prefetch.following(&c.progress, &c.buffer.message, c.clients.demand())
+	seq, result := c.prefetch.following(&c.progress, &c.buffer.message, &c.clients)
 	if result == nothing {
 		c.passTo(seq)
 	}

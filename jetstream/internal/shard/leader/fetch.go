@@ -65,6 +65,17 @@ func (c *Consumer) ReadBytes() int {
 	return min(want, max(int(s.shared.Budget.Output())/s.fetches.countActive(c), fetchEntry))
 }
 
+// RequestedBytes implements consumer.Limiter. Such reads may exceed the budget by a quarter, until limitFetches has freed the buffers of
+// consumers that have been served.
+func (c *Consumer) RequestedBytes() int {
+	all := &c.set.fetches
+	if len(all.waiting) > 0 {
+		return 0
+	}
+	spare := c.set.shared.Budget.Fetched()/4*5 - all.bytes
+	return int(min(spare/fetchFactor, fetchFirst))
+}
+
 // count returns the number of consumers with memory for reads.
 func (all *fetches) count() int { return all.users.Len() + len(all.waiting) }
 
