@@ -189,3 +189,13 @@ func TestCostOfALongHistory(t *testing.T) {
 		t.Errorf("%d steps", steps)
 	}
 }
+
+// The end of a schedule purges the only message of a subject.
+func TestCostOfPurgingOneMessage(t *testing.T) {
+	s := devicesStream(t, 4000, 1, 1)
+	before := s.Steps()
+	n, err := s.Purge(Purge{Filter: NewFilter(deviceSubject(2000))})
+	if steps := s.Steps() - before; err != nil || n != 1 || steps > stepsRemove+stepsNode {
+		t.Errorf("%d messages took %d steps, error %v", n, steps, err)
+	}
+}
