@@ -80,6 +80,7 @@ func PutConsumer(d api.ConsumerDecision) Handler {
 			}
 			c.SetAnswerHeader(header)
 		}
+		s.spendOnFilters(d.Config)
 		s.followDeliveries(c, consumer)
 		c.Answer(&api.ConsumerInfoResponse{Response: c.Response(), ConsumerInfo: consumer.info(formChange)})
 		if consumer.rules.Paused() > s.set.now {

@@ -108,6 +108,7 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	if until := cfg.PauseUntil; until != nil {
 		c.rules.Pause(nanos.Of(*until), s.set.now)
 	}
+	s.spendOnFilters(cfg)
 	var err error
 	if c.member, err = s.rules.Add(c, cfg.Filters(), c.handle.Hidden, s.set.now); err != nil {
 		return nil, err
@@ -172,6 +173,7 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	if err := c.checkRefilter(cfg); err != nil {
 		return err
 	}
+	s.spendOnFilters(cfg)
 	// The new entry has the consumer's position. Without the pending messages below that position, a
 	// restart would skip them.
 	if err := c.rules.Commit(); err != nil {

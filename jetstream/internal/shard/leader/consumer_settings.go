@@ -15,6 +15,7 @@ import (
 // settings converts a configuration for package consumer. Most consumers of a stream have the same settings except for
 // their names, and share them.
 func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
+	s.spendOnFilters(c)
 	stream := s.rules.Config()
 	out := &consumer.Config{
 		Stream: s.handle.Name, Filter: store.NewFilter(c.Filters()...),
@@ -57,6 +58,12 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		s.common = out
 	}
 	return s.common
+}
+
+// spendOnFilters precedes each stage that goes through all filters of a consumer. So other streams get their turn in between.
+func (s *Stream) spendOnFilters(c *api.ConsumerConfig) {
+	const filterElements = 4
+	s.rules.Messages().Spend(filterElements * len(c.FilterSubjects))
 }
 
 // scopesAcks reports whether the subjects of a consumer's acknowledgements and flow control have the domain and the account.
