@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -50,7 +49,8 @@ type Trust struct {
 	owners    map[string][]Operator // the operators that name a key, by its id
 	operators []Operator
 	allowed   account.Algorithms
-	verified  verifiedTokens
+	verified  verifiedTokens // of accounts
+	users     verifiedTokens
 }
 
 // NewTrust returns a Trust in public keys. operators describe some of these keys in more detail. Tokens must use the algorithms
@@ -138,17 +138,7 @@ func (t *Trust) DecodeAccount(token string) (*jwt.AccountClaims, error) {
 		}
 		return nil, ErrValidation
 	}
-	digest := sha256.Sum256([]byte(token))
-	if t.verified.has(digest) {
-		if c, ok := parsed.UnverifiedClaims().(*jwt.AccountClaims); ok {
-			return c, nil
-		}
-	}
-	c, err := verify[*jwt.AccountClaims](parsed, t.Key)
-	if err == nil {
-		t.verified.add(digest)
-	}
-	return c, err
+	return verifyOnce[*jwt.AccountClaims](&t.verified, token, parsed, t.Key)
 }
 
 // Account parses the token of an account and checks it.

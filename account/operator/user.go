@@ -66,7 +66,11 @@ func (j *Judge) User(c *account.Client, proxied bool, now time.Time) (*User, err
 	if err != nil {
 		return nil, err
 	}
-	claims, err := verify[*jwt.UserClaims](parsed, a.key)
+	var verified *verifiedTokens
+	if j.Trust != nil {
+		verified = &j.Trust.users
+	}
+	claims, err := verifyOnce[*jwt.UserClaims](verified, token, parsed, a.key)
 	switch {
 	case errors.Is(err, ErrUntrusted):
 		return nil, account.Denied("User JWT issuer is not known")

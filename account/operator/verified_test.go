@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"peregrine/account"
 )
 
 func TestVerifiedTokenVouchesForNoOther(t *testing.T) {
@@ -37,5 +39,40 @@ func TestVerifiedTokensAreBounded(t *testing.T) {
 	}
 	if len(v.digests) > verifiedMax {
 		t.Errorf("%d digests", len(v.digests))
+	}
+}
+
+func TestReconnectNeedsTheSignerButNotItsSignature(t *testing.T) {
+	w := newWorld(t)
+	w.claims.BearerToken = true
+	w.claims.IssuerAccount = w.accKey
+	token, err := w.claims.Encode(w.sign)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j := &Judge{Trust: w.trust()}
+	j.Lookup = func(string) (*Account, error) { return j.Trust.Account(w.accountToken(), w.now) }
+	logIn := func(token string) error {
+		_, err := j.User(&account.Client{JWT: token, Type: account.Standard}, false, w.now)
+		return err
+	}
+	for range 2 {
+		if err := logIn(token); err != nil || !j.Trust.users.has(sha256.Sum256([]byte(token))) {
+			t.Fatalf("the token is not noted: %v", err)
+		}
+	}
+	w.claims.Name = "forged"
+	other, err := w.claims.Encode(w.sign)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if logIn(other[:strings.LastIndexByte(other, '.')]+token[strings.LastIndexByte(token, '.'):]) == nil {
+			t.Error("a token with the signature of another one is accepted")
+		}
+	}
+	w.account.SigningKeys.Remove(w.signKey)
+	if logIn(token) == nil {
+		t.Error("the token is accepted without its signing key")
 	}
 }
