@@ -414,3 +414,30 @@ func BenchmarkUnmask(b *testing.B) {
 		})
 	}
 }
+
+// TestEqualBytesArePackedOnce marks the result of the compressor to see whether it runs again.
+func TestEqualBytesArePackedOnce(t *testing.T) {
+	var c collector
+	plain := bytes.Repeat([]byte("broadcast "), 100)
+	c.pack(plain)
+	first := bytes.Clone(c.b)
+	c.b[0]++
+	c.pack(bytes.Clone(plain))
+	if bytes.Equal(c.b, first) {
+		t.Error("equal bytes are packed again")
+	}
+	plain[0]++ // the caller reuses its buffer
+	c.pack(plain)
+	var fresh collector
+	fresh.pack(plain)
+	if !bytes.Equal(c.b, fresh.b) {
+		t.Error("other bytes get the former result")
+	}
+}
+
+func TestOneStepPacksAtMost16KiB(t *testing.T) {
+	w := WriterFor("", true)
+	if _, n, _ := w.Next(nil, 1<<20); n > 16<<10 {
+		t.Errorf("%d bytes", n)
+	}
+}

@@ -1,6 +1,7 @@
 package websocket
 
 import (
+	"bytes"
 	"strings"
 	"sync"
 
@@ -12,7 +13,7 @@ const (
 	packMin = 65
 	// packMax is the size in bytes of the largest message that is packed at once: packing
 	// must not hold up the other connections of a loop.
-	packMax = 64 << 10
+	packMax = 16 << 10
 	// browserMax bounds the payload of a frame for a browser, in bytes.
 	browserMax = 4 << 10
 )
@@ -80,18 +81,7 @@ func (w *Writer) AppendPacked(dst, b []byte) []byte {
 func (w *Writer) appendPacked(dst, b []byte) []byte {
 	out := collectors.Get().(*collector)
 	defer collectors.Put(out)
-	out.b = out.b[:0]
-	// Writing to memory does not fail.
-	if len(b) < packerMin {
-		_ = flate.StatelessDeflate(out, b, false, nil)
-	} else {
-		w := packers.Get().(*flate.Writer)
-		w.Reset(out)
-		_, _ = w.Write(b)
-		_ = w.Flush()
-		w.Reset(nil)
-		packers.Put(w)
-	}
+	out.pack(b)
 	packed := out.b[:len(out.b)-4] // without the end of the flush, which the reader adds
 	first := byte(bitPacked | opBinary)
 	for w.Browser && !w.Whole && len(packed) > browserMax {
@@ -113,7 +103,30 @@ var packers = sync.Pool{New: func() any {
 }}
 
 // collector collects what a compressor writes.
-type collector struct{ b []byte }
+type collector struct {
+	b     []byte
+	plain []byte // the input for b
+}
+
+// pack sets c.b to the compressed form of b. The receivers of a broadcast often get equal bytes, which are compressed once.
+func (c *collector) pack(b []byte) {
+	if len(c.b) > 0 && bytes.Equal(b, c.plain) {
+		return
+	}
+	c.plain = append(c.plain[:0], b...)
+	c.b = c.b[:0]
+	// Writing to memory does not fail.
+	if len(b) < packerMin {
+		_ = flate.StatelessDeflate(c, b, false, nil)
+		return
+	}
+	w := packers.Get().(*flate.Writer)
+	w.Reset(c)
+	_, _ = w.Write(b)
+	_ = w.Flush()
+	w.Reset(nil)
+	packers.Put(w)
+}
 
 var collectors = sync.Pool{New: func() any { return new(collector) }}
 
