@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -45,8 +46,14 @@ func decodeLoose(body []byte, v any) *Error {
 	return nil
 }
 
+// onePass decodes like encoding/json. That package reads the text twice more, only to report errors in its own way.
+var onePass = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true), json.ReportErrorsWithLegacySemantics(false))
+
 // decodeStrict decodes every JSON value in body into v, one after the other.
 func decodeStrict(body []byte, v any) error {
+	if jsonv2.Unmarshal(body, v, onePass) == nil {
+		return nil
+	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	for {

@@ -231,3 +231,23 @@ func TestStatuses(t *testing.T) {
 	test(AppendMsgSize(nil, nil, 12), "NATS/1.0\r\nNats-Msg-Size: 12\r\n\r\n")
 	test(AppendPinID(nil, stored, "x"), "NATS/1.0\r\nA: b\r\nNats-Pin-Id: x\r\n\r\n")
 }
+
+func TestValidRequestNeedsNoCopy(t *testing.T) {
+	body := []byte(`{"max_msgs":1,` + strings.Repeat(" ", 100_000) + `"max_bytes":2}`)
+	var r StreamConfigRequest
+	n := testing.AllocsPerRun(50, func() {
+		if err := Decode(body, &r, true); err != nil || r.MaxBytes != 2 {
+			t.Fatal(err)
+		}
+	})
+	if n > 5 { // the race detector empties pools at random
+		t.Errorf("%.0f allocations", n)
+	}
+}
+
+func TestWordsNeedNoAllocations(t *testing.T) {
+	words := make([]Retention, 1000)
+	if n := testing.AllocsPerRun(10, func() { encoded(words) }); n > 100 {
+		t.Errorf("%.0f allocations", n)
+	}
+}

@@ -117,11 +117,11 @@ var (
 
 func known[T ~int | ~uint8](words []string, v T) bool { return int(v) >= 0 && int(v) < len(words) }
 
-func encode[T ~int | ~uint8](words []string, v T) ([]byte, error) {
+func encode[T ~int | ~uint8](b []byte, words []string, v T) ([]byte, error) {
 	if !known(words, v) {
 		return nil, fmt.Errorf("can not marshal %d", v)
 	}
-	return []byte(`"` + words[v] + `"`), nil
+	return append(b, words[v]...), nil
 }
 
 // decode sets v to the value whose word is in data, a JSON value as it was sent.
@@ -165,16 +165,18 @@ func (v ReplayPolicy) String() string   { return word(replayWords, v) }
 func (v PriorityPolicy) String() string { return word(priorityPolicyWords, v) }
 func (v ConsumerAction) String() string { return word(actionWords, v) }
 
-func (v Retention) MarshalJSON() ([]byte, error)      { return encode(retentionWords, v) }
-func (v Discard) MarshalJSON() ([]byte, error)        { return encode(discardWords, v) }
-func (v Storage) MarshalJSON() ([]byte, error)        { return encode(storageWords, v) }
-func (v Compression) MarshalJSON() ([]byte, error)    { return encode(compressionWords, v) }
-func (v PersistMode) MarshalJSON() ([]byte, error)    { return encode(persistWords, v) }
-func (v DeliverPolicy) MarshalJSON() ([]byte, error)  { return encode(deliverWords, v) }
-func (v AckPolicy) MarshalJSON() ([]byte, error)      { return encode(ackWords, v) }
-func (v ReplayPolicy) MarshalJSON() ([]byte, error)   { return encode(replayWords, v) }
-func (v PriorityPolicy) MarshalJSON() ([]byte, error) { return encode(priorityPolicyWords, v) }
-func (v ConsumerAction) MarshalJSON() ([]byte, error) { return encode(actionWords, v) }
+func (v Retention) AppendText(b []byte) ([]byte, error)     { return encode(b, retentionWords, v) }
+func (v Discard) AppendText(b []byte) ([]byte, error)       { return encode(b, discardWords, v) }
+func (v Storage) AppendText(b []byte) ([]byte, error)       { return encode(b, storageWords, v) }
+func (v Compression) AppendText(b []byte) ([]byte, error)   { return encode(b, compressionWords, v) }
+func (v PersistMode) AppendText(b []byte) ([]byte, error)   { return encode(b, persistWords, v) }
+func (v DeliverPolicy) AppendText(b []byte) ([]byte, error) { return encode(b, deliverWords, v) }
+func (v AckPolicy) AppendText(b []byte) ([]byte, error)     { return encode(b, ackWords, v) }
+func (v ReplayPolicy) AppendText(b []byte) ([]byte, error)  { return encode(b, replayWords, v) }
+func (v PriorityPolicy) AppendText(b []byte) ([]byte, error) {
+	return encode(b, priorityPolicyWords, v)
+}
+func (v ConsumerAction) AppendText(b []byte) ([]byte, error) { return encode(b, actionWords, v) }
 
 func (v *Retention) UnmarshalJSON(data []byte) error { return unmarshal(retentionWords, data, v) }
 
