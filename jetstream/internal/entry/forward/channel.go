@@ -128,7 +128,8 @@ func (r *Router) handle(from *channel, m *message) {
 
 // described returns the answer to kindDescribe: a JSON object with the info of each stream under its name.
 func described(infos []*api.StreamInfo) call.Result {
-	byName := map[string]*api.StreamInfo{}
+	call.ShareFor(len(infos))
+	byName := make(map[string]*api.StreamInfo, len(infos))
 	for _, info := range infos {
 		if info != nil {
 			byName[info.Config.Name] = info

@@ -98,6 +98,7 @@ func (q *request) askForInfos(server peers.ServerID, names []string) {
 	m := &message{kind: kindDescribe, account: q.Account.Name}
 	m.Body, _ = json.Marshal(names)
 	l.asked[server] = r.ask(server, m, func(answer *message) {
+		call.ShareFor(len(names))
 		var infos map[string]json.RawMessage
 		if answer.outcome == call.Succeeded && json.Unmarshal(answer.Body, &infos) == nil {
 			maps.Copy(l.infos, infos)
@@ -115,6 +116,7 @@ func (q *request) finishList() {
 	for _, a := range l.asked {
 		r.forget(a)
 	}
+	call.ShareFor(len(l.streams))
 	response := &listResponse{api.StreamListResponse{Response: q.Response(), Paged: l.paged}, []json.RawMessage{}}
 	for _, s := range l.streams {
 		_, stopped, _ := r.view.Stopped(s)
