@@ -25,8 +25,6 @@ type Engine struct {
 	catalogOwner *commitlog.Owner
 	quiet        quietWatch
 
-	uncollected   atomic.Int64  // calls of collectGarbage since its last collection
-	collecting    atomic.Bool   // that collection runs
 	snapshotWaits atomic.Bool   // writing the catalog's files waits until the log has its changes
 	catalogNeeded atomic.Bool   // the log or a new group waits for that writing
 	erased        atomic.Bool   // files contain erased messages, see erasures

@@ -188,9 +188,6 @@ func (n *folderMaker) makeFolder(st *StreamAsset) {
 			n.drop(st)
 			s.enqueue(a)
 			s.wake()
-			if st.group != nil {
-				e.collectGarbage()
-			}
 		}
 	})
 }

@@ -100,7 +100,6 @@ func (r *replicator) found(spec GroupSpec, meta []byte, o StreamOptions) (*Group
 		s.DeleteStream(st)
 		return nil, err
 	}
-	s.engine.collectGarbage()
 	return g, nil
 }
 

@@ -122,21 +122,3 @@ func spawn(group *sync.WaitGroup, n int, work func()) {
 
 // processors returns the number of goroutines that can compute at the same time.
 func processors() int { return runtime.GOMAXPROCS(0) }
-
-// These bound the number of calls of collectGarbage between two collections. That number grows with the square of the
-// number of assets, up to an eighth of them, because each collection costs more in a larger heap.
-const packLeast, packSquare, packPart = 30, 32_000, 8
-
-// collectGarbage is called for each new replica and for its folder, and collects garbage while many replicas are created. A
-// new replica leaves many small dead objects between its live ones. The next replicas fill these holes, which could not be
-// returned to the OS. The collection does not run as a job, because it would wait behind the jobs for the folders.
-func (e *Engine) collectGarbage() {
-	n := int64(e.catalog.len())
-	if e.uncollected.Add(1) >= max(packLeast, min(n*n/packSquare, n/packPart)) && e.guard != nil && e.collecting.CompareAndSwap(false, true) {
-		go func() {
-			runtime.GC()
-			e.uncollected.Store(0)
-			e.collecting.Store(false)
-		}()
-	}
-}
