@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/internal/control/meta"
 	"peregrine/jetstream/internal/entry/forward"
 	"peregrine/jetstream/internal/replication/lifecycle"
@@ -67,30 +68,49 @@ func (m *member) MetaTrouble() string {
 	if reason := m.node.Unfit(); reason != "" {
 		return "JetStream " + reason
 	}
-	status := m.metaStatus()
+	reason := ask(m.js, func(answer func(*string)) {
+		m.metaGroup.Status(func(status raft.Status, _ *survey.Snapshot) {
+			m.checkMeta(&status, func(reason string) { answer(&reason) })
+		})
+	})
+	switch {
+	case reason == nil: // the server has stopped
+		return "JetStream " + notCurrent
+	case *reason != "":
+		return "JetStream " + *reason
+	case !m.routed():
+		return "JetStream is waiting for the routes to the other servers"
+	}
+	return ""
+}
+
+const notCurrent = "is not current with the meta leader"
+
+// checkMeta calls done with the reason why the member is not current in the meta group, or with "". Both run on the controller.
+func (m *member) checkMeta(status *raft.Status, done func(reason string)) {
 	view := m.node.View()
 	group := view.Meta()
 	switch voters := status.Members.Voters; {
 	case status.Err != nil:
-		return "JetStream meta layer write error: " + status.Err.Error()
+		done("meta layer write error: " + status.Err.Error())
 	case m.node.Malformed() != nil:
-		return "JetStream meta layer apply error: " + m.node.Malformed().Error()
-	case view.Server(view.Self()) == nil && ask(m.js, func(answer func(bool)) { answer(m.node.HasDuplicateName()) }):
-		return "JetStream has another server with this server_name"
+		done("meta layer apply error: " + m.node.Malformed().Error())
+	case view.Server(view.Self()) == nil && m.node.HasDuplicateName():
+		done("has another server with this server_name")
 	case group.Leader == 0:
-		return strings.TrimSuffix("JetStream has not established contact with a meta leader: "+m.node.Waiting(), ": ")
+		done(strings.TrimSuffix("has not established contact with a meta leader: "+m.node.Waiting(), ": "))
 	case !group.Current || status.Installing || view.Server(view.Self()) == nil,
-		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax && !view.AmongLeaves(view.Self()),
-		!ask(m.js, func(answer func(bool)) { m.node.Sync(answer) }):
-		return "JetStream is not current with the meta leader"
+		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax && !view.AmongLeaves(view.Self()):
+		done(notCurrent)
+	default:
+		m.node.Sync(func(ok bool) {
+			if ok {
+				done(m.node.Joining())
+			} else {
+				done(notCurrent)
+			}
+		})
 	}
-	if reason := ask(m.js, func(answer func(string)) { answer(m.node.Joining()) }); reason != "" {
-		return "JetStream " + reason
-	}
-	if !m.routed() {
-		return "JetStream is waiting for the routes to the other servers"
-	}
-	return ""
 }
 
 // placed is a stream that has a replica on this server.

@@ -33,18 +33,33 @@ func (js *JetStream) Member() survey.Member {
 	return js.member
 }
 
-func (m *member) metaStatus() raft.Status { return ask(m.js, m.metaGroup.Status) }
+// metaState holds the figures of the meta group that belong to its shard or to the controller.
+type metaState struct {
+	status     raft.Status
+	checkpoint *survey.Snapshot
+	rescuing   bool
+	unassigned []assignment.Stored
+}
+
+// metaState asks only once, because each answer wakes a thread.
+func (m *member) metaState() metaState {
+	return ask(m.js, func(answer func(metaState)) {
+		m.metaGroup.Status(func(status raft.Status, checkpoint *survey.Snapshot) {
+			answer(metaState{status, checkpoint, m.node.Rescuing(), m.node.Unassigned()})
+		})
+	})
+}
 
 // Meta implements survey.Member.
 func (m *member) Meta() *survey.Meta {
-	status := m.metaStatus()
+	state := m.metaState()
+	status := state.status
 	view := m.node.View()
 	now := view.Meta()
 	pending := m.router.Pending()
-	meta := &survey.Meta{Name: m.js.env.ClusterName, Pending: pending, PendingRequests: pending, Term: uint64(status.Term)}
-	meta.Snapshot = ask(m.js, m.metaGroup.LastCheckpoint)
-	meta.Rescue = ask(m.js, func(answer func(bool)) { answer(m.node.Rescuing()) })
-	for _, s := range ask(m.js, func(answer func([]assignment.Stored)) { answer(m.node.Unassigned()) }) {
+	meta := &survey.Meta{Name: m.js.env.ClusterName, Pending: pending, PendingRequests: pending, Term: uint64(status.Term),
+		Snapshot: state.checkpoint, Rescue: state.rescuing}
+	for _, s := range state.unassigned {
 		meta.Unassigned = append(meta.Unassigned, survey.Unassigned{Account: s.Account, Stream: s.Name, Reason: s.Reason})
 	}
 	servers := view.Servers()
@@ -163,7 +178,7 @@ func (m *member) copyReport(c *lifecycle.Copy, q leader.ReportQuery) StreamRepor
 func (m *member) Groups(account string) map[string]*survey.Group {
 	groups := map[string]*survey.Group{}
 	if account == "" {
-		if status := m.metaStatus(); status.Replica != 0 {
+		if status := m.metaState().status; status.Replica != 0 {
 			groups["_meta_"] = m.describeGroup(status)
 		}
 		return groups

@@ -84,26 +84,19 @@ func (js *JetStream) Serves(account string) bool {
 	return a != nil && a.HasStreams()
 }
 
-// Stats returns the usage of the whole server. It waits for the controller, so it must not be called on a loop or a shard.
+// Stats returns the usage of the whole server. It does not wait.
 func (js *JetStream) Stats() Stats {
-	s := ask(js, func(answer func(Stats)) { answer(js.usage()) })
+	s := Stats{Accounts: js.directory.CountEnabled(), API: js.directory.Calls()}
+	s.API.Level = api.APILevel
+	s.Memory, s.Storage = js.directory.Usage()
+	s.ReservedMemory, s.ReservedStorage = js.controller.Reserved()
 	if js.member != nil {
 		s.HAAssets = js.member.countGroups()
 	}
 	return s
 }
 
-// usage is Stats without HAAssets. It runs on the controller.
-func (js *JetStream) usage() Stats {
-	s := Stats{Accounts: js.directory.CountEnabled(), API: js.directory.Calls()}
-	s.API.Level = api.APILevel
-	s.Memory, s.Storage = js.directory.Usage()
-	s.ReservedMemory, s.ReservedStorage = js.controller.Reserved()
-	return s
-}
-
-// Totals returns the figures of the whole server. It waits for the controller, and in a cluster for each shard, so it must
-// not be called on a loop or a shard.
+// Totals returns the figures of the whole server. In a cluster it waits for each shard, so it must not be called on a loop or a shard.
 func (js *JetStream) Totals() Totals {
 	if js.member != nil {
 		return js.memberTotals()
@@ -115,11 +108,8 @@ func (js *JetStream) Totals() Totals {
 
 // memberTotals visits each stream, because only the store of a follower knows its consumers.
 func (js *JetStream) memberTotals() Totals {
-	var t Totals
-	all := gatherSizes(js, func() []*host.Stream {
-		t.Stats = js.usage()
-		return js.allStreams()
-	})
+	t := Totals{Stats: js.Stats()}
+	all := gatherSizes(js, js.allStreams)
 	for _, g := range all {
 		size := g.Led
 		if g.Copy != nil {
@@ -130,7 +120,6 @@ func (js *JetStream) memberTotals() Totals {
 		t.Messages += size.Messages
 		t.Bytes += size.Bytes
 	}
-	t.HAAssets = js.member.countGroups()
 	t.Consumers += js.member.countCopied(all)
 	return t
 }

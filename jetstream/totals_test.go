@@ -39,3 +39,15 @@ func TestTotalsVisitNoStream(t *testing.T) {
 	c.ask("$JS.API.STREAM.PURGE.S3", "")
 	want(59, 58, 57)
 }
+
+func TestStatsDoNotWaitForTheController(t *testing.T) {
+	c := newTest(t)
+	js := c.js.Load()
+	c.create(api.StreamConfig{Name: "S", Storage: api.StorageMemory, MaxBytes: 1000})
+	if n := testing.AllocsPerRun(100, func() { js.Stats() }); n >= 2 { // a question has two channels
+		t.Errorf("%.0f allocations", n)
+	}
+	if got := js.Stats(); got.ReservedMemory != 1000 {
+		t.Errorf("%+v", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/base/directory"
@@ -43,12 +44,15 @@ type Account struct {
 // reservation is the size that streams may reach, in reported bytes.
 type reservation struct{ memory, storage int64 }
 
-func (r *reservation) add(cfg *api.StreamConfig, sign int64) {
+// sharedReservation is a reservation that any goroutine may read.
+type sharedReservation struct{ memory, storage atomic.Int64 }
+
+func (r *sharedReservation) add(cfg *api.StreamConfig, sign int64) {
 	n := sign * max(cfg.MaxBytes, 0)
 	if cfg.Storage == api.StorageMemory {
-		r.memory += n
+		r.memory.Add(n)
 	} else {
-		r.storage += n
+		r.storage.Add(n)
 	}
 }
 
@@ -203,8 +207,8 @@ func (a *Account) rules() *api.Rules {
 	}
 	r.Server.MaxMemory = most.MaxMemory
 	r.Server.MaxStorage = most.MaxStorage
-	r.Server.ReservedMemory = m.reserved.memory
-	r.Server.ReservedStorage = m.reserved.storage
+	r.Server.ReservedMemory = m.reserved.memory.Load()
+	r.Server.ReservedStorage = m.reserved.storage.Load()
 	if m.node != nil { // placement checks the servers that are to hold the stream
 		r.Server.Clustered = true
 		r.Server.MaxMemory = math.MaxInt64

@@ -47,6 +47,8 @@ type Controller struct {
 	env    *port.Env
 	queue  queue
 
+	reserved sharedReservation // by all accounts; only the controller changes it
+
 	// Owned by the controller.
 	receivers Receivers
 	shards    []*host.Shard
@@ -54,7 +56,6 @@ type Controller struct {
 	accounts  map[string]*Account
 	system    *Account                     // serves operators; may be nil
 	stored    map[string][]*replica.Stored // by account
-	reserved  reservation                  // by all accounts
 	executor  executor
 	node      *metagroup.Node // nil without a cluster
 	left      bool            // the other servers answer all requests

@@ -51,13 +51,13 @@ func (m *Controller) EachStream(visit func(account string, c *api.StreamConfig, 
 // StoredAccounts returns the accounts that have streams on disk and no JetStream, in order.
 func (m *Controller) StoredAccounts() []string { return slices.Sorted(maps.Keys(m.stored)) }
 
-// Reserved returns the sizes that the streams of all accounts may reach on this server, in reported bytes.
+// Reserved returns the sizes that the streams of all accounts may reach on this server, in reported bytes. Any goroutine may call it.
 func (m *Controller) Reserved() (memory, storage uint64) {
 	if m.node != nil {
 		own := m.node.View().Own()
 		return uint64(own.Memory), uint64(own.Storage)
 	}
-	return uint64(m.reserved.memory), uint64(m.reserved.storage)
+	return uint64(m.reserved.memory.Load()), uint64(m.reserved.storage.Load())
 }
 
 // Linked tells the mirrors and sources of an account that the server has a new link to another server,

@@ -138,31 +138,22 @@ func (g *MetaGroup) Transfer(to raft.ReplicaID, done func(error)) {
 	})
 }
 
-// Status describes the local replica, for monitoring. The status is zero if there is none. done runs on the
-// controller.
-func (g *MetaGroup) Status(done func(raft.Status)) {
+// Status describes the local replica and its last checkpoint. done gets zero values if there is no replica, and runs on the controller.
+func (g *MetaGroup) Status(done func(raft.Status, *survey.Snapshot)) {
 	g.shard.Post(func() {
 		var status raft.Status
-		if r := g.replica; r != nil && r.group != nil && r.group.Raft() != nil {
-			status = r.group.Raft().Status()
-		}
-		g.shard.toController(func() { done(status) })
-	})
-}
-
-// LastCheckpoint describes the last checkpoint of the local replica, for monitoring. done gets nil if there is no replica, and
-// runs on the controller.
-func (g *MetaGroup) LastCheckpoint(done func(*survey.Snapshot)) {
-	g.shard.Post(func() {
 		var last *survey.Snapshot
 		if r := g.replica; r != nil && r.group != nil {
+			if r.group.Raft() != nil {
+				status = r.group.Raft().Status()
+			}
 			begun, ended, records := r.group.LastCheckpoint()
-			last = (&survey.Snapshot{Pending: records, Took: time.Duration(max(ended-begun, 0))})
+			last = &survey.Snapshot{Pending: records, Took: time.Duration(max(ended-begun, 0))}
 			if ended != 0 {
 				last.Time = time.Unix(0, ended).UTC()
 			}
 		}
-		g.shard.toController(func() { done(last) })
+		g.shard.toController(func() { done(status, last) })
 	})
 }
 
