@@ -24,3 +24,11 @@ func TestClosedRecordsFitTheBudget(t *testing.T) {
 	check(strings.Repeat("n", 4000), 150, 250)
 	check("", 1000, 1000)
 }
+
+func TestListOfClosedRecordsCopiesNone(t *testing.T) {
+	r := closedRecords{max: 10}
+	r.add(ConnInfo{ID: 1})
+	if first, second := r.list(), r.list(); first[0] != second[0] {
+		t.Error("each list has its own copy of the record")
+	}
+}

@@ -52,15 +52,10 @@ func (r *closedRecords) add(c ConnInfo) {
 }
 
 // list returns the records, oldest first.
-func (r *closedRecords) list() []ConnInfo {
+func (r *closedRecords) list() []*ConnInfo {
 	r.mu.Lock()
-	records := slices.Clone(r.records)
-	r.mu.Unlock()
-	all := make([]ConnInfo, len(records))
-	for i, c := range records {
-		all[i] = *c
-	}
-	return all
+	defer r.mu.Unlock()
+	return slices.Clone(r.records)
 }
 
 // remember records a closed session.
@@ -116,30 +111,30 @@ type ConnQuery struct {
 
 // OpenConnections returns records of open connections. It asks every loop and waits for
 // the answers. Each loop makes a part of them in a turn, so other work continues.
-func (s *Server) OpenConnections(q ConnQuery) []ConnInfo {
+func (s *Server) OpenConnections(q ConnQuery) []*ConnInfo {
 	s.mu.Lock()
 	running := s.running
 	s.mu.Unlock()
 	if !running {
 		return nil
 	}
-	answers := make(chan [][]ConnInfo, len(s.workers))
+	answers := make(chan []*ConnInfo, len(s.workers))
 	asked := 0
 	for _, w := range s.workers {
 		if w.Loop.Post(func() { w.describe(q, answers) }) {
 			asked++
 		}
 	}
-	parts := [][]ConnInfo{s.leafNodeConns(q)}
+	all := s.leafNodeConns(q)
 	for range asked {
 		select {
 		case some := <-answers:
-			parts = append(parts, some...)
+			all = append(all, some...)
 		case <-s.quit:
-			return slices.Concat(parts...)
+			return all
 		}
 	}
-	return slices.Concat(parts...)
+	return all
 }
 
 // describeBatch bounds the records that one task makes. A connection with more than
@@ -149,18 +144,18 @@ const (
 	subsPerConn   = 16
 )
 
-func (w *worker) describe(q ConnQuery, answers chan<- [][]ConnInfo) {
+func (w *worker) describe(q ConnQuery, answers chan<- []*ConnInfo) {
 	chosen := make([]*session, 0, w.count.Load())
 	w.each(func(c *session) {
 		if (q.CID == 0 || c.Conn.ID() == q.CID) && (q.Account == "" || c.Account.Name == q.Account) {
 			chosen = append(chosen, c)
 		}
 	})
-	w.describeRest(chosen, q.Subs, nil, answers)
+	w.describeRest(chosen, q.Subs, make([]*ConnInfo, 0, len(chosen)), answers)
 }
 
 // describeRest adds a batch of the remaining records to done, and sends done when it is complete.
-func (w *worker) describeRest(left []*session, subs bool, done [][]ConnInfo, answers chan<- [][]ConnInfo) {
+func (w *worker) describeRest(left []*session, subs bool, done []*ConnInfo, answers chan<- []*ConnInfo) {
 	later := len(done) > 0 // sessions may have closed since they were chosen
 	batch := make([]ConnInfo, 0, min(len(left), describeBatch))
 	for room := describeBatch; len(left) > 0 && room > 0; left = left[1:] {
@@ -175,8 +170,8 @@ func (w *worker) describeRest(left []*session, subs bool, done [][]ConnInfo, ans
 			room -= len(c.Subs) / subsPerConn
 		}
 		batch = append(batch, info)
+		done = append(done, &batch[len(batch)-1])
 	}
-	done = append(done, batch)
 	if len(left) == 0 {
 		answers <- done
 		return
@@ -184,8 +179,8 @@ func (w *worker) describeRest(left []*session, subs bool, done [][]ConnInfo, ans
 	w.Loop.Later(func() { w.describeRest(left, subs, done, answers) })
 }
 
-// ClosedConnections returns the records of the last closed connections, oldest first.
-func (s *Server) ClosedConnections() []ConnInfo { return s.closed.list() }
+// ClosedConnections returns the records of the last closed connections, oldest first. The caller must not change them.
+func (s *Server) ClosedConnections() []*ConnInfo { return s.closed.list() }
 
 // Stats are the counters of the server.
 type Stats struct {

@@ -110,14 +110,14 @@ func (s *Server) leafNodeConn(x *cluster.Status) ConnInfo {
 }
 
 // leafNodeConns describes the open links to leaf nodes and hubs that q selects.
-func (s *Server) leafNodeConns(q ConnQuery) (all []ConnInfo) {
+func (s *Server) leafNodeConns(q ConnQuery) (all []*ConnInfo) {
 	n := s.leafNodes.Load()
 	if n == nil {
 		return nil
 	}
 	for _, x := range n.Status(q.Subs) {
 		if (q.CID == 0 || x.ID == q.CID) && (q.Account == "" || x.Account == q.Account) {
-			all = append(all, s.leafNodeConn(&x))
+			all = append(all, new(s.leafNodeConn(&x)))
 		}
 	}
 	return all

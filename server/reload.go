@@ -179,7 +179,7 @@ func (s *Server) evict(max int) {
 		return
 	}
 	open := s.OpenConnections(ConnQuery{})
-	slices.SortFunc(open, func(a, b ConnInfo) int { return b.Opened.Compare(a.Opened) })
+	slices.SortFunc(open, func(a, b *ConnInfo) int { return b.Opened.Compare(a.Opened) })
 	for _, info := range open[:min(int(over), len(open))] {
 		s.closeOn(info, (*session).tooManyConnections)
 	}

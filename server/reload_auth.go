@@ -83,7 +83,7 @@ func (s *Server) evictFrom() {
 	}
 	open := s.OpenConnections(ConnQuery{}) // all loops have closed the sessions that the reload ends, so the counts are right
 	over := s.crowded()
-	slices.SortFunc(open, func(a, b ConnInfo) int { return cmp.Or(b.Opened.Compare(a.Opened), cmp.Compare(b.ID, a.ID)) })
+	slices.SortFunc(open, func(a, b *ConnInfo) int { return cmp.Or(b.Opened.Compare(a.Opened), cmp.Compare(b.ID, a.ID)) })
 	for _, info := range open {
 		if over[info.Account] <= 0 {
 			continue
@@ -107,7 +107,7 @@ func (s *Server) crowded() map[string]int64 {
 }
 
 // closeOn runs f for the session that info describes, unless it has ended.
-func (s *Server) closeOn(info ConnInfo, f func(c *session)) {
+func (s *Server) closeOn(info *ConnInfo, f func(c *session)) {
 	w := s.workers[info.Loop]
 	w.Loop.Post(func() {
 		w.each(func(c *session) {

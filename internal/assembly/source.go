@@ -149,7 +149,7 @@ func turnClasses(turns []int64) []monitor.TurnClass {
 	return out
 }
 
-func (s Source) Conns(q monitor.Query) (conns []monitor.Conn) {
+func (s Source) Conns(q monitor.Query) (conns []*monitor.Conn) {
 	open := server.ConnQuery{CID: q.CID, Account: q.Account, Subs: q.Subscriptions}
 	switch q.State {
 	case monitor.Open:
@@ -159,7 +159,7 @@ func (s Source) Conns(q monitor.Query) (conns []monitor.Conn) {
 	default:
 		conns = slices.Concat(s.Server.OpenConnections(open), s.Server.ClosedConnections())
 	}
-	return slices.DeleteFunc(conns, func(c monitor.Conn) bool {
+	return slices.DeleteFunc(conns, func(c *monitor.Conn) bool {
 		return q.CID != 0 && q.CID != c.ID || q.Account != "" && q.Account != c.Account
 	})
 }

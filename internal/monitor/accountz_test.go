@@ -92,7 +92,7 @@ type slowVisits struct {
 	begun, end chan struct{}
 }
 
-func (f *slowVisits) Conns(q Query) []Conn {
+func (f *slowVisits) Conns(q Query) []*Conn {
 	f.begun <- struct{}{}
 	<-f.end
 	return f.fakeServer.Conns(q)

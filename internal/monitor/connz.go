@@ -191,10 +191,11 @@ func (r *connzRequest) answer(m *Monitor) (any, error) {
 	}, r.gone)
 	if r.Asker != nil {
 		all := len(conns)
-		conns = slices.DeleteFunc(conns, func(c Conn) bool { return c.User == "" || c.User != *r.Asker })
+		conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c.User == "" || c.User != *r.Asker })
 		body.Withheld = all - len(conns)
 	}
-	chosen := sortedConns(conns, r.excludes, order.compare)
+	chosen := slices.DeleteFunc(conns, r.excludes)
+	slices.SortFunc(chosen, order.compare)
 	from, to := r.bounds(len(chosen))
 	body.Total, body.Connections = len(chosen), to-from
 	body.List = make([]connInfo, 0, to-from)
@@ -202,18 +203,6 @@ func (r *connzRequest) answer(m *Monitor) (any, error) {
 		body.List = append(body.List, r.entry(c, now))
 	}
 	return body, nil
-}
-
-// sortedConns returns pointers, because a Conn is too large to be moved by a sort.
-func sortedConns(conns []Conn, excludes func(*Conn) bool, compare func(a, b *Conn) int) []*Conn {
-	chosen := make([]*Conn, 0, len(conns))
-	for i := range conns {
-		if !excludes(&conns[i]) {
-			chosen = append(chosen, &conns[i])
-		}
-	}
-	slices.SortFunc(chosen, compare)
-	return chosen
 }
 
 func (r *connzRequest) excludes(c *Conn) bool {

@@ -14,7 +14,7 @@ func uptime(d time.Duration) string {
 		suffix  byte
 	}{{year, 'y'}, {day, 'd'}, {hour, 'h'}, {minute, 'm'}}
 	left := int64(max(d, 0) / time.Second)
-	var out []byte
+	out := make([]byte, 0, 32)
 	for _, u := range units {
 		if n := left / u.seconds; n > 0 || len(out) > 0 {
 			out = append(strconv.AppendInt(out, n, 10), u.suffix)

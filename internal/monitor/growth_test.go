@@ -20,7 +20,13 @@ func crowd(n int) (all []Conn) {
 // sharedConns hands out its records without copying them, so that only the page allocates.
 type sharedConns struct{ fakeServer }
 
-func (s *sharedConns) Conns(Query) []Conn { return s.conns }
+func (s *sharedConns) Conns(Query) []*Conn {
+	all := make([]*Conn, len(s.conns))
+	for i := range all {
+		all[i] = &s.conns[i]
+	}
+	return all
+}
 
 func TestPageAllocatesNothingForOtherConnections(t *testing.T) {
 	for _, request := range []request{

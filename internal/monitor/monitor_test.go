@@ -57,12 +57,13 @@ func (f *fakeServer) Figures() Figures {
 		Shards: []Shard{{ID: 0, LongestTurn: 12}, {ID: 1, LongestTurn: 11}}}
 }
 
-func (f *fakeServer) Conns(q Query) []Conn {
-	copies := slices.Clone(f.conns)
-	for i := range copies {
-		copies[i].Subs = slices.Clone(copies[i].Subs)
+func (f *fakeServer) Conns(q Query) []*Conn {
+	var copies []*Conn
+	for _, c := range f.conns {
+		c.Subs = slices.Clone(c.Subs)
+		copies = append(copies, &c)
 	}
-	return slices.DeleteFunc(copies, func(c Conn) bool {
+	return slices.DeleteFunc(copies, func(c *Conn) bool {
 		return q.State == Open && !c.Closed.IsZero() || q.State == Closed && c.Closed.IsZero() || q.Account != "" && c.Account != q.Account
 	})
 }

@@ -18,8 +18,8 @@ type Source interface {
 	// Figures returns the state of loops and buffers. It is cheap.
 	Figures() Figures
 	// Conns returns the connections that q selects. Collecting them may take several
-	// turns of each loop.
-	Conns(q Query) []Conn
+	// turns of each loop. The records of closed connections are shared, and immutable.
+	Conns(q Query) []*Conn
 	// Interest returns figures of the subscription index of one account, or of
 	// all accounts for "". ok is false if the account does not exist.
 	Interest(account string) (i Interest, ok bool)

@@ -76,11 +76,12 @@ func (r *subszRequest) answer(m *Monitor) (any, error) {
 }
 
 // setList shows the subscriptions that r selects. It sorts only those of the connections on the page.
-func (b *subsz) setList(conns []Conn, r *subszRequest) {
+func (b *subsz) setList(conns []*Conn, r *subszRequest) {
 	excludes := func(c *Conn) bool { // /leafz has the interest of links
 		return c.Kind != "" || (r.Account != "" && r.Account != cmp.Or(c.Account, globalAccount))
 	}
-	chosen := sortedConns(conns, excludes, ascending(byCID))
+	chosen := slices.DeleteFunc(conns, excludes)
+	slices.SortFunc(chosen, ascending(byCID))
 	for _, c := range chosen {
 		if r.Test != "" {
 			c.Subs = slices.DeleteFunc(c.Subs, func(s Sub) bool { return !sublist.SubjectsCollide(s.Subject, r.Test) })

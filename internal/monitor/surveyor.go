@@ -246,8 +246,7 @@ func (s surveyor) Conns(closed bool) []survey.Conn {
 	}
 	conns := s.m.collect(q, nil)
 	all := make([]survey.Conn, len(conns))
-	for i := range conns {
-		c := &conns[i]
+	for i, c := range conns {
 		all[i] = survey.Conn{
 			ID: c.ID, Peer: c.Peer, Kind: c.Kind, Name: cmp.Or(c.Name, c.MQTTClient), Lang: c.Lang, Version: c.Version, User: c.User,
 			Account: c.Account, AccountTag: cmp.Or(c.AccountTag, c.Account), Reason: c.Reason,

@@ -17,7 +17,7 @@ type visits struct {
 
 // collect asks the source for connections. It returns none if the client disconnects
 // before its turn. So clients that give up and ask again do not queue up.
-func (m *Monitor) collect(q Query, gone <-chan struct{}) []Conn {
+func (m *Monitor) collect(q Query, gone <-chan struct{}) []*Conn {
 	v := &m.visits
 	select {
 	case v.turn <- struct{}{}:
