@@ -22,6 +22,7 @@ type Client struct {
 	Pedantic     bool                     // the client gets an error for an invalid subject
 	Subs         map[string]*Subscription // by sid; only Subscribe and DropSub change the map
 	subsPeak     int                      // largest length of Subs before a removal
+	subsCopy     *subsCopy                // nil unless Subs is being replaced
 	subscribed   int64                    // memory of Subs
 	perms        permissions
 	ended        bool // a subscription that has taken messages has ended, see AwaitDeliveries

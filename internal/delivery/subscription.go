@@ -1,7 +1,7 @@
 package delivery
 
 import (
-	"maps"
+	"reflect"
 	"sync/atomic"
 
 	"peregrine/account"
@@ -96,6 +96,9 @@ func (c *Client) add(sub *Subscription) bool {
 		c.Subs = make(map[string]*Subscription, 1)
 	}
 	c.Subs[sub.SID] = sub
+	if c.subsCopy != nil {
+		c.subsCopy.to[sub.SID] = sub
+	}
 	c.countSubscribed(sub.memory())
 	ExchangeOf(c.Account).joined(c.Dispatcher, sub)
 	c.addShadows(sub)
@@ -126,10 +129,7 @@ func (c *Client) DropSub(sub *Subscription) {
 	}
 	c.subsPeak = max(c.subsPeak, len(c.Subs))
 	delete(c.Subs, sub.SID)
-	if c.subsPeak > 64+4*len(c.Subs) { // a map never shrinks
-		c.Subs = maps.Collect(maps.All(c.Subs))
-		c.subsPeak = 0
-	}
+	c.shrinkSubs(sub.SID)
 	c.countSubscribed(-sub.memory())
 	c.NumSubs.Store(int64(len(c.Subs)))
 	sub.closed.Store(true)
@@ -143,6 +143,36 @@ func (c *Client) DropSub(sub *Subscription) {
 	x.interestGone(sub.Subject)
 	if c.Dispatcher.Trace {
 		c.Tracef("<-> [DELSUB %s]", sub.SID)
+	}
+}
+
+// subsCopy is an incomplete copy of Client.Subs. Each change of that map applies to the copy too.
+type subsCopy struct {
+	from *reflect.MapIter
+	to   map[string]*Subscription
+}
+
+// shrinkSubs follows each removal. A map never shrinks, so a sparse one is replaced by a copy. Each removal copies a few entries,
+// because a large map takes milliseconds.
+func (c *Client) shrinkSubs(removed string) {
+	const entriesEach = 32
+	if c.subsCopy == nil {
+		if c.subsPeak <= 64+4*len(c.Subs) {
+			return
+		}
+		c.subsCopy = &subsCopy{reflect.ValueOf(c.Subs).MapRange(), map[string]*Subscription{}}
+	}
+	from, to := c.subsCopy.from, c.subsCopy.to
+	delete(to, removed)
+	for range entriesEach {
+		if !from.Next() {
+			c.Subs = to
+			c.subsCopy = nil
+			c.subsPeak = 0
+			return
+		}
+		sub := from.Value().Interface().(*Subscription)
+		to[sub.SID] = sub
 	}
 }
 
@@ -200,6 +230,7 @@ func (c *Client) DropAllSubs() {
 		return
 	}
 	c.Subs = nil
+	c.subsCopy = nil
 	c.countSubscribed(-c.subscribed)
 	c.NumSubs.Store(0)
 	if !c.Conn.Gone() { // a connection that has gone receives nothing anyway

@@ -2,9 +2,13 @@ package delivery
 
 import (
 	"fmt"
+	"maps"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
+
+	"peregrine/codec"
 )
 
 // drain does what a server does for UNSUB and PING. sent is closed when the loop has written the output of that turn.
@@ -100,4 +104,42 @@ func TestDrainOfAnUnusedSubscriptionDoesNotWait(t *testing.T) {
 	if _, ok := sub.admit(); ok {
 		t.Error("the subscription takes a message")
 	}
+}
+
+func TestSparseSubscriptionsAreCopiedInSteps(t *testing.T) {
+	h := newHouse(t)
+	p := h.connect("A")
+	const subs = 2000
+	var lines strings.Builder
+	for i := range subs {
+		fmt.Fprintf(&lines, "SUB s.%d %d\r\n", i, i)
+	}
+	p.send(lines.String())
+	p.sync()
+	g := h.newest.Load()
+	done := make(chan struct{})
+	g.Dispatcher.Loop.Post(func() {
+		defer close(done)
+		want := maps.Clone(g.Subs)
+		copying := 0
+		for i := range subs {
+			sid := strconv.Itoa(i)
+			g.DropSub(want[sid])
+			delete(want, sid)
+			if g.subsCopy != nil {
+				copying++
+				added := "new" + sid
+				g.Subscribe(&codec.Frame{Subject: []byte(added), SID: []byte(added)})
+				want[added] = g.Subs[added]
+			}
+			if !maps.Equal(g.Subs, want) {
+				t.Errorf("after %d removals: %d subscriptions, want %d", i+1, len(g.Subs), len(want))
+				return
+			}
+		}
+		if copying < 10 || g.subsPeak >= subs {
+			t.Errorf("the copies have taken %d steps, and the map has held %d entries", copying, g.subsPeak)
+		}
+	})
+	recv(t, done)
 }
