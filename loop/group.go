@@ -264,7 +264,11 @@ func (g *Group) adopt(loops []*Loop, fd int, id uint64, link bool, open func(c *
 	if g.memory.budget.Hard() {
 		c.socket = g.sockets.Open(fd, link, c.stalled)
 	}
-	if !best.Post(func() { best.open(c, open) }) {
+	post := best.PostSoon
+	if link {
+		post = best.Post
+	}
+	if !post(func() { best.open(c, open) }) {
 		best.occupancy.conns.Add(-1)
 		g.freeSlot(c.slot)
 		c.socket.Close(true)

@@ -20,6 +20,7 @@ const (
 	itemWait                   // producer waits until conn has drained
 	itemResume                 // conn, a producer, may be read again
 	itemCall
+	itemSoon // a function that becomes a task if the turn has no time left
 	itemTask // a function that takes long, and may run in a later turn
 )
 
@@ -300,6 +301,12 @@ func (l *Loop) receive(n *node) {
 		switch it.kind {
 		case itemCall:
 			it.fn()
+		case itemSoon:
+			if l.Overdue() {
+				l.Later(it.fn)
+			} else {
+				it.fn()
+			}
 		case itemTask:
 			l.tasks.add(it.fn)
 		case itemBytes:

@@ -41,6 +41,9 @@ func (l *Loop) Later(fn func()) {
 	l.ring()
 }
 
+// PostSoon is like Post for a function of which many may arrive together. If its turn has no time left, fn becomes a task.
+func (l *Loop) PostSoon(fn func()) bool { return l.postItem(item{kind: itemSoon, fn: fn}) }
+
 // runTasks runs tasks until the turn has no time left. If other work has used all of its time, the
 // tasks wait for the next turn, which runs at least one.
 func (l *Loop) runTasks() {

@@ -104,7 +104,7 @@ func (a *Attempt) ask() (decided bool) {
 			r.id = id
 			r.err = err
 			if !r.state.CompareAndSwap(calling, answered) {
-				a.conn.Loop().Post(func() { a.resume(r) })
+				a.conn.Loop().PostSoon(func() { a.resume(r) })
 			}
 		})
 	})
