@@ -27,9 +27,9 @@ type routes struct {
 
 // accountRoutes has the possible targets in one account.
 type accountRoutes struct {
-	exists    map[string]bool
-	followers map[string][]string // by origin
-	letters   []*api.StreamConfig
+	exists         map[string]bool
+	followers      map[string][]string // by origin
+	forDeadLetters []*api.StreamConfig
 }
 
 func (s *session) readRoutes() (*routes, error) {
@@ -63,7 +63,7 @@ func (r *routes) in(account string) *accountRoutes {
 			}
 		}
 		if takes(c, queues.Space+">") {
-			a.letters = append(a.letters, c)
+			a.forDeadLetters = append(a.forDeadLetters, c)
 		}
 	}
 	r.accounts[account] = a
@@ -114,7 +114,7 @@ func (r *routes) targetsOf(c *capture, trail *leader.Trail) (list []backuprepo.T
 		}
 	}
 	addDeadLetters := func(at int64) {
-		for _, target := range r.in(account).letters {
+		for _, target := range r.in(account).forDeadLetters {
 			if takes(target, queues.Space+c.key.Name+".>") {
 				add(backuprepo.Key{Account: account, Name: target.Name}, at)
 			}

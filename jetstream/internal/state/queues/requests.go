@@ -73,17 +73,17 @@ type ListResponse struct {
 // EncodeList returns a response with those dead letters that have a sequence.
 //
 // Shape: the response as one line of JSON | '\n' | the dead letters, see AppendDeadLetter.
-func EncodeList(r *ListResponse, letters []store.Message) []byte {
+func EncodeList(r *ListResponse, deadLetters []store.Message) []byte {
 	text, _ := json.Marshal(r) // it has only strings and numbers
 	const usualNumbers = 24    // bytes
 	size := 1
-	for i := range letters {
-		size += usualNumbers + len(letters[i].Subject) + len(letters[i].Header) + len(letters[i].Payload)
+	for i := range deadLetters {
+		size += usualNumbers + len(deadLetters[i].Subject) + len(deadLetters[i].Header) + len(deadLetters[i].Payload)
 	}
 	text = append(slices.Grow(text, size), '\n')
-	for i := range letters {
-		if letters[i].Seq != 0 {
-			text = AppendDeadLetter(text, &letters[i])
+	for i := range deadLetters {
+		if deadLetters[i].Seq != 0 {
+			text = AppendDeadLetter(text, &deadLetters[i])
 		}
 	}
 	return text
@@ -91,8 +91,8 @@ func EncodeList(r *ListResponse, letters []store.Message) []byte {
 
 // DecodeList decodes the result of EncodeList, or a response that is only JSON. The result is never nil, and shares the memory of text.
 func DecodeList(text []byte) (*ListResponse, error) {
-	head, letters, _ := bytes.Cut(text, []byte("\n"))
-	r := &ListResponse{DeadLetters: letters}
+	head, deadLetters, _ := bytes.Cut(text, []byte("\n"))
+	r := &ListResponse{DeadLetters: deadLetters}
 	return r, json.Unmarshal(head, r)
 }
 

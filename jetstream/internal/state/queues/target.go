@@ -40,7 +40,7 @@ func Unsuitable(target *api.StreamConfig, prefix string) string {
 	case target.Retention == api.RetentionInterest:
 		reason = `drops messages that no consumer wants: use "retention": "limits"`
 	case t != nil && (t.Source == "" || sublist.SubjectsCollide(t.Source, prefix+">")):
-		reason = "changes the subjects of letters: remove its subject_transform"
+		reason = "changes the subjects of dead letters: remove its subject_transform"
 	default:
 		return ""
 	}
