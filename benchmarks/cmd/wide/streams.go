@@ -383,7 +383,7 @@ func manyStreams(r *run) {
 	})
 	r.measure("account-info", func() int { return r.each(100, func(int) { must(r.js.AccountInfo(r.ctx)) }) })
 	r.pages(r.servers[0], "/varz", "/healthz", "/jsz", "/jsz?streams=1&config=1")
-	r.restart("restart", syscall.SIGTERM, func() { r.reopen("S0", 10_000/r.n) })
+	r.restart("restart", syscall.SIGTERM, func() { r.reopen("S0", (10_000+r.n-1)/r.n) })
 	r.measure("delete", func() int { return r.parallel(r.n, 8, func(i int) { check(r.js.DeleteStream(r.ctx, nth("S", i))) }) })
 }
 
