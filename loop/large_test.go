@@ -55,6 +55,22 @@ func TestCutFrameLeavesWithTheNextRead(t *testing.T) {
 	})
 }
 
+// TestCutFrameDoesNotWaitForCostlyInput: the output of costly input may wait for asideTime, but a cut frame must not join it.
+func TestCutFrameDoesNotWaitForCostlyInput(t *testing.T) {
+	bounded(t, 1, bounds{cost: 1 << 30, steps: 20, load: 1 << 30, join: 1 << 30}, func(s *sim) {
+		p, to, costly := s.adopt(0, nil), s.adopt(0, nil), s.adopt(0, nil)
+		to.window = wide
+		costly.feed(bytes.Repeat(frame(0, 10), 200))
+		one := frame(flagLend, 40<<10, to.index)
+		p.feed(append(bytes.Repeat(one, 3), one[:100]...))
+		p.feed(one[100:])
+		s.wake(0)
+		if !costly.conn.aside || !to.arrived() {
+			t.Errorf("costly input is left: %v, the cut frame has arrived: %v", costly.conn.aside, to.arrived())
+		}
+	})
+}
+
 // TestFrameBufferFollowsWhatThePeerHasSent: announcing a frame gets a peer little memory, but a peer that sends gets the whole buffer
 // at once, so that its frames are not moved.
 func TestFrameBufferFollowsWhatThePeerHasSent(t *testing.T) {

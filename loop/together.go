@@ -147,8 +147,9 @@ func (l *Loop) joinLimit() (limit time.Duration, ring bool) {
 		// The next turn is that of Woken, which has time to write, or that of the next
 		// read, which is probably as expensive.
 		return time.Hour, !c.aside
-	case l.turn.filled && c.bulk && l.turn.output < most:
-		// The last read of a flood has cut this frame in two. It leaves with the frames behind it.
+	case l.turn.filled && c.bulk && l.turn.output < most && len(l.unread) == 0:
+		// The last read of a flood has cut this frame in two. It leaves with the frames behind it, unless input that was set aside
+		// would make it wait for asideTime.
 		return joinTime, true
 	case !c.aside && t.more() && len(l.dirty)+len(l.staged) < BatchMax:
 		return joinTime, false
