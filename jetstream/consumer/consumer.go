@@ -236,7 +236,7 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 			c.hint = seq
 			c.backlogSince = at
 		}
-	} else if !c.counted && c.backlogSince <= c.lastActive {
+	} else if !c.counted && !c.hadBacklog && c.backlogSince <= c.lastActive {
 		c.backlogSince = at
 	}
 }
@@ -263,6 +263,7 @@ func (c *Consumer) Suspend(reports uint64) (below store.Seq, ok bool) {
 	if !c.AwaitsClient() || hasCopies || startsLater || reports*reportSteps < c.countSteps {
 		return 0, false
 	}
+	c.hadBacklog = true
 	c.counted = false
 	if c.Oldest() < c.next {
 		return c.next, true
@@ -418,6 +419,7 @@ func (c *Consumer) count() uint64 {
 		c.counted = err == nil
 		c.hint = 0
 	}
+	c.hadBacklog = false
 	n := c.numPending + uint64(c.skip.len())
 	if c.keys != nil {
 		n += c.keys.numDeferred()

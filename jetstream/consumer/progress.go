@@ -11,6 +11,7 @@ type progress struct {
 	countSteps uint64    // the cost of the last computation of numPending
 
 	counted     bool // false if numPending has to be computed again
+	hadBacklog  bool // Suspend has followed a new message, and nothing was counted or delivered since
 	retrying    bool // a message was unavailable since the last Tick
 	floorBehind bool // a message has gone since raiseFloor has last moved the ack floor
 }

@@ -24,6 +24,10 @@ func addIdleConsumers(s *shardtest.Shard, st *host.Stream, kinds ...string) {
 	}
 }
 
+// neverSuspended is a kind for addIdleConsumers. Beside it, the stream suspends C whenever C agrees. Otherwise C would be among
+// the few consumers that stay active.
+const neverSuspended = `,"deliver_policy":"by_start_sequence","opt_start_seq":1000000`
+
 func publishNumbers(s *shardtest.Shard, st *host.Stream, first, last int) {
 	for i := first; i <= last; i++ {
 		s.Publish(st, "", strconv.Itoa(i))
@@ -50,7 +54,7 @@ func TestSuspendedConsumerMissesNothing(t *testing.T) {
 			c.MaxMsgs = 100
 			c.Retention = retention
 		}, `,"max_ack_pending":1,"ack_wait":3600000000000`)
-		addIdleConsumers(s, st, "")
+		addIdleConsumers(s, st, neverSuspended)
 		pull := func(want, pending int) {
 			t.Helper()
 			s.Pull(st, "pull", "")
@@ -74,7 +78,7 @@ func TestSuspendedConsumerMissesNothing(t *testing.T) {
 
 func TestSuspendedConsumerLosesItsRemovedPendingMessage(t *testing.T) {
 	s, st := withConsumer(t, func(c *api.StreamConfig) { c.MaxMsgs = 100 }, `,"max_ack_pending":1,"ack_wait":3600000000000`)
-	addIdleConsumers(s, st, "")
+	addIdleConsumers(s, st, neverSuspended)
 	s.Pull(st, "pull", "")
 	s.Publish(st, "", "1")
 	s.Want("pull: 1")
@@ -87,7 +91,7 @@ func TestSuspendedConsumerLosesItsRemovedPendingMessage(t *testing.T) {
 // An info counts the messages, so the stream has to report the later ones.
 func TestInfoResumesAConsumer(t *testing.T) {
 	s, st := withConsumer(t, nil, "")
-	addIdleConsumers(s, st, "")
+	addIdleConsumers(s, st, neverSuspended)
 	publishNumbers(s, st, 1, 50)
 	s.Call(st, leader.ConsumerInfo, nil, "")
 	s.Want("api: ok")
@@ -97,4 +101,28 @@ func TestInfoResumesAConsumer(t *testing.T) {
 	if reply := s.Last["pull"].Reply; !strings.HasSuffix(reply, ".59") {
 		t.Errorf("%s does not report 59 further messages", reply)
 	}
+}
+
+// An event that is no progress ends the suspension, but not the time for which the consumer is stuck.
+func TestSuspendedConsumerStaysStuck(t *testing.T) {
+	s, st := withConsumer(t, nil, "")
+	addIdleConsumers(s, st, neverSuspended)
+	publishNumbers(s, st, 1, 2)
+	s.Pass(time.Second)
+	s.Pull(st, "pull", "")
+	s.Want("pull: 1")
+	s.Ack(st, "pull", "")
+	s.Pass(time.Minute)
+	publishNumbers(s, st, 3, 100)
+	s.Pass(time.Hour)
+	s.Pull(st, "pull", `{"idle_heartbeat":1}`)
+	s.Want("pull: 400 Bad Request - heartbeat value too large")
+	publishNumbers(s, st, 101, 101)
+	s.Do(st, func() {
+		for _, c := range st.Leader().Survey().Consumers {
+			if c.Name == "C" && c.Stuck < time.Hour {
+				t.Errorf("stuck for %v, want more than an hour", c.Stuck)
+			}
+		}
+	})
 }
