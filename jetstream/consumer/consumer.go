@@ -236,7 +236,7 @@ func (c *Consumer) Stored(seq store.Seq, at int64) {
 			c.hint = seq
 			c.backlogSince = at
 		}
-	} else if !c.counted && !c.hadBacklog && c.backlogSince <= c.lastActive {
+	} else if !c.counted && !c.suspended && c.backlogSince <= c.lastActive {
 		c.backlogSince = at
 	}
 }
@@ -255,15 +255,18 @@ type Resumer interface {
 
 // Suspend reports whether the caller may omit Stored from now on, and Removed for sequences from below on. That ends with the next
 // Run, Update or Reset, and with Resumer.Resume. The consumer then has to count its messages again. So it agrees only if the reports
-// since its last use have cost as much as its last count.
+// since its last use have cost as much as its last count, and if few messages can have raised that cost.
 func (c *Consumer) Suspend(reports uint64) (below store.Seq, ok bool) {
-	const reportSteps = 4
+	const reportSteps, fewMessages = 4, 8192
 	hasCopies := c.prefetch.ahead != nil || c.prefetch.listed != nil
 	startsLater := c.early || c.next > c.lastStored()
 	if !c.AwaitsClient() || hasCopies || startsLater || reports*reportSteps < c.countSteps {
 		return 0, false
 	}
-	c.hadBacklog = true
+	if !c.cfg.Filter.All() && c.lastStored() > max(c.next, c.countedTo)+fewMessages {
+		return 0, false
+	}
+	c.suspended = true
 	c.counted = false
 	if c.Oldest() < c.next {
 		return c.next, true
@@ -415,11 +418,12 @@ func (c *Consumer) count() uint64 {
 		before := c.msgs.Steps()
 		n, err := c.msgs.NumPending(c.cfg.Filter, c.next, false)
 		c.countSteps = c.msgs.Steps() - before
+		c.countedTo = c.lastStored()
 		c.numPending = n
 		c.counted = err == nil
 		c.hint = 0
 	}
-	c.hadBacklog = false
+	c.suspended = false
 	n := c.numPending + uint64(c.skip.len())
 	if c.keys != nil {
 		n += c.keys.numDeferred()

@@ -9,9 +9,10 @@ type progress struct {
 	hint       store.Seq // while counted is set, no message from next up to it matches; 0: unknown
 	drained    store.Seq // the stream's last sequence when nothing was left to deliver
 	countSteps uint64    // the cost of the last computation of numPending
+	countedTo  store.Seq // the stream's last sequence at that time
 
 	counted     bool // false if numPending has to be computed again
-	hadBacklog  bool // Suspend has followed a new message, and nothing was counted or delivered since
+	suspended   bool // Suspend has agreed since the last count, so there was a backlog
 	retrying    bool // a message was unavailable since the last Tick
 	floorBehind bool // a message has gone since raiseFloor has last moved the ack floor
 }

@@ -49,6 +49,9 @@ const keptBytes = 8 << 10
 // Run delivers messages as far as that is possible, but at most budget, and not much more
 // than runBytes. more means that it could deliver more at once.
 func (c *Consumer) Run(now int64, budget int) (more bool) {
+	if c.suspended {
+		c.count()
+	}
 	if c.closed || c.halted(now) {
 		c.clients.endNoWait(c.hasWork, now)
 		return false

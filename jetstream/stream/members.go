@@ -32,6 +32,8 @@ type suspender interface {
 	// Suspend reports whether the consumer does so until Stream.Resume. It has had so many reports since the last Resume. It still
 	// needs Removed for sequences before below.
 	Suspend(reports uint64) (below store.Seq, ok bool)
+	// Wake makes the consumer resume and count its messages soon.
+	Wake()
 }
 
 // A Member is a consumer of a stream with its filters.
@@ -53,6 +55,7 @@ type members struct {
 	suspended memberIndex
 	// suspendedBelow is above all sequences whose removal concerns a suspended member.
 	suspendedBelow store.Seq
+	stored         uint64 // calls of tellStored
 
 	visible int    // number of members that are not hidden
 	subject []byte // of the last call of bytesOf
@@ -70,6 +73,9 @@ const (
 	fewMembers = 8
 	// suspendEvery is the number of reports between two calls of Suspend. It is also about the cost of moving one filter.
 	suspendEvery = 32
+	// With filters, each message may add to the cost of a count. So such members count after wakeEvery messages, and stay active if
+	// that has become expensive. Otherwise one list of consumers could stop the stream for seconds.
+	wakeEvery = 8192
 )
 
 // add adds an active member. Errors: sublist.ErrInvalidSubject for an invalid filter.
@@ -141,6 +147,15 @@ func (ms *members) tellStored(subject []byte, seq store.Seq, now int64) {
 	}
 	for _, m := range idle {
 		ms.toggle(m)
+	}
+	ms.stored++
+	if ms.stored%wakeEvery != 0 || ms.suspended.list == nil {
+		return
+	}
+	for _, m := range ms.all {
+		if m.suspended && len(m.filters) > 0 {
+			m.consumer.(suspender).Wake()
+		}
 	}
 }
 

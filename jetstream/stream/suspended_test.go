@@ -17,6 +17,7 @@ type visitedConsumer struct {
 func (c *visitedConsumer) Stored(store.Seq, int64)          { *c.calls++ }
 func (c *visitedConsumer) Removed(store.Seq, int64)         { *c.calls++ }
 func (c *visitedConsumer) Passed(store.Seq, int64)          { *c.calls++ }
+func (c *visitedConsumer) Wake()                            {}
 func (c *visitedConsumer) Purged(int64)                     {}
 func (c *visitedConsumer) Oldest() store.Seq                { return c.from }
 func (c *visitedConsumer) Suspend(uint64) (store.Seq, bool) { return 0, true }

@@ -290,6 +290,9 @@ func (c *Consumer) Suspend(reports uint64) (below store.Seq, ok bool) {
 	return c.rules.Suspend(reports)
 }
 
+// Wake ends a suspension with the next run.
+func (c *Consumer) Wake() { c.wake() }
+
 // Resume implements consumer.Resumer.
 func (c *Consumer) Resume() {
 	if c.member != nil {

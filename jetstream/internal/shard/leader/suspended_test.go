@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/base/port"
 	"peregrine/jetstream/internal/shard/host"
 	"peregrine/jetstream/internal/shard/leader"
 	"peregrine/jetstream/internal/shard/shardtest"
@@ -123,6 +124,36 @@ func TestSuspendedConsumerStaysStuck(t *testing.T) {
 			if c.Name == "C" && c.Stuck < time.Hour {
 				t.Errorf("stuck for %v, want more than an hour", c.Stuck)
 			}
+		}
+	})
+}
+
+// The stream takes no message during a survey, so that must not make up for all omitted reports.
+func TestSuspensionsPostponeLittleWork(t *testing.T) {
+	s := shardtest.New(t)
+	st := s.Create(s.NewStream("S", nil))
+	const consumers, batches, batch = 20, 60, 1000
+	for i := range consumers {
+		name := fmt.Sprint("idle", i)
+		s.CallFor(st, name, leader.CreateConsumer, nil, `{"stream_name":"S","config":{"durable_name":"`+name+`","filter_subject":"*.0"}}`)
+		s.Want("api: ok")
+	}
+	for i := range batches * batch {
+		in := shardtest.Incoming(fmt.Sprint(i, ".", i%2), "", "")
+		s.Post(func(b *host.Batch) port.Verdict { return b.AddPublish(st, in) })
+		if i%batch == batch-1 {
+			s.Want()
+		}
+	}
+	s.Do(st, func() {
+		before := st.Asset().Messages.Steps()
+		for _, c := range st.Leader().Survey().Consumers {
+			if c.Pending != batches*batch/2 {
+				t.Errorf("%s has %d messages", c.Name, c.Pending)
+			}
+		}
+		if steps := st.Asset().Messages.Steps() - before; steps > consumers*batches*batch/2 {
+			t.Errorf("the survey has taken %d steps", steps)
 		}
 	})
 }
