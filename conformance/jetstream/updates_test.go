@@ -90,7 +90,8 @@ func TestReportedStreamIsAcceptedAsAnUpdate(t *testing.T) {
 func TestReportedConsumerIsAcceptedAsAnUpdate(t *testing.T) {
 	t.Parallel()
 	nc := harness.Connect(t, harness.Start(t, harness.Peregrine, "-js"))
-	api(t, nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s.>"}, "storage": "memory"}, nil)
+	limits := object{"inactive_threshold": 3600e9} // a slow machine does not end the ephemeral consumers
+	api(t, nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s.>"}, "storage": "memory", "consumer_limits": limits}, nil)
 	api(t, nc, "STREAM.CREATE.DLQ", object{"name": "DLQ", "subjects": []string{"$DLQ.>"}, "storage": "memory"}, nil)
 	created := 0
 	for _, c := range pairsOf(`"name":"C","ack_policy":"explicit"`, `"durable_name":"C"`, `"ack_policy":"none"`, `"ack_policy":"all"`,
