@@ -135,7 +135,7 @@ func (js *JetStream) allStreams() (streams []*host.Stream) {
 // gatherSizes returns the sizes of streams. choose runs on the controller.
 func gatherSizes(js *JetStream, choose func() []*host.Stream) []lifecycle.Gathered[leader.Size] {
 	return ask(js, func(answer func([]lifecycle.Gathered[leader.Size])) {
-		lifecycle.Gather(choose(), false, (*leader.Stream).Size, answer)
+		lifecycle.Gather(choose(), lifecycle.Totals, (*leader.Stream).Size, answer)
 	})
 }
 
@@ -174,8 +174,12 @@ func (js *JetStream) Report(q ReportQuery) []AccountReport {
 }
 
 func (js *JetStream) streamReports(account string, q leader.ReportQuery) []StreamReport {
+	depth := lifecycle.Details
+	if q.Consumers {
+		depth = lifecycle.Consumers
+	}
 	all := ask(js, func(answer func([]lifecycle.Gathered[leader.Report])) {
-		lifecycle.Gather(js.controller.Streams(account), true, q.Report, answer)
+		lifecycle.Gather(js.controller.Streams(account), depth, q.Report, answer)
 	})
 	reports := make([]StreamReport, 0, len(all))
 	for _, g := range all {

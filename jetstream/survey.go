@@ -79,7 +79,7 @@ func (js *JetStream) surveyStreams(left []*host.Stream) []survey.Stream {
 		piece := left[:n]
 		left = left[n:]
 		for i, g := range ask(js, func(answer func([]lifecycle.Gathered[survey.Stream])) {
-			lifecycle.Gather(piece, true, (*leader.Stream).Survey, answer)
+			lifecycle.Gather(piece, lifecycle.Consumers, (*leader.Stream).Survey, answer)
 		}) {
 			s := g.Led
 			if g.Copy != nil {
@@ -107,6 +107,6 @@ func (js *JetStream) Unacknowledged(account, stream, consumer string, limit int)
 	}
 	list := func(s *leader.Stream) *survey.Pending { return s.Unacknowledged(consumer, limit) }
 	return ask(js, func(answer func([]lifecycle.Gathered[*survey.Pending])) {
-		lifecycle.Gather([]*host.Stream{host.Of(handle)}, false, list, answer)
+		lifecycle.Gather([]*host.Stream{host.Of(handle)}, lifecycle.Totals, list, answer)
 	})[0].Led
 }

@@ -409,6 +409,9 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 	return c.skip.has(seq) || (c.keys != nil && c.keys.needs(seq))
 }
 
+// NeedsCount reports whether the consumer's next use begins with a count of its messages.
+func NeedsCount(c *Consumer) bool { return !c.counted }
+
 // count returns the number of messages that wait for their first delivery. It computes numPending first if necessary.
 func (c *Consumer) count() uint64 {
 	if !c.counted {

@@ -64,7 +64,7 @@ var Accounts = newTable([]Endpoint{
 			return &api.ConsumerNamesResponse{Response: r, Consumers: []string{}}
 		}},
 	{Name: "CONSUMER.LIST", Args: 1, By: streamLeader(leader.ListConsumers).orOffline(meta.ListOfflineConsumers),
-		Reads: true, Parse: call.Optional[api.ConsumersRequest],
+		Reads: true, Counts: true, Parse: call.Optional[api.ConsumersRequest],
 		Response: "consumer_list_response", Empty: func(r api.Response) any {
 			return &api.ConsumerListResponse{Response: r, Consumers: []*api.ConsumerInfo{}}
 		}},

@@ -39,14 +39,24 @@ type Gathered[T any] struct {
 	Copy  *Copy
 }
 
-// Gather is like host.Gather, but it also describes the replicas that do not lead. Details may need the disk.
-func Gather[T any](streams []*host.Stream, details bool, ask func(*leader.Stream) T, done func([]Gathered[T])) {
-	host.GatherStreams(streams, func(st *host.Stream) (g Gathered[T]) {
+// Depth says how much Gather has to find out.
+type Depth int
+
+// Each depth includes the earlier ones.
+const (
+	Totals    Depth = iota
+	Details         // may need the disk
+	Consumers       // may have to count their messages
+)
+
+// Gather is like host.Gather, but it also describes the replicas that do not lead.
+func Gather[T any](streams []*host.Stream, depth Depth, ask func(*leader.Stream) T, done func([]Gathered[T])) {
+	host.GatherStreams(streams, depth == Consumers, func(st *host.Stream) (g Gathered[T]) {
 		g.Leads = st.Leads()
 		if g.Leads {
 			g.Led = ask(st.Leader())
 		} else if r := replicaOf(st); r != nil && !r.Closed() {
-			g.Copy = r.copy(details)
+			g.Copy = r.copy(depth >= Details)
 		}
 		return g
 	}, done)

@@ -187,7 +187,7 @@ func (s *Shard) EndPulls(done func()) {
 // Gather calls ask with the leader of each stream, on its shard. done receives the results in the order of streams, without
 // waiting for the log. The result for a stream that was deleted meanwhile is the zero value.
 func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)) {
-	GatherStreams(streams, func(st *Stream) (result T) {
+	GatherStreams(streams, false, func(st *Stream) (result T) {
 		if st.Leads() {
 			result = ask(st.leader)
 		}
@@ -195,8 +195,8 @@ func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)
 	}, done)
 }
 
-// GatherStreams calls ask as a task of each stream.
-func GatherStreams[T any](streams []*Stream, ask func(*Stream) T, done func([]T)) {
+// GatherStreams calls ask as a task of each stream. With counts, ask describes the consumers, so those count their messages first.
+func GatherStreams[T any](streams []*Stream, counts bool, ask func(*Stream) T, done func([]T)) {
 	results := make([]T, len(streams))
 	if len(streams) == 0 {
 		done(results)
@@ -211,7 +211,7 @@ func GatherStreams[T any](streams []*Stream, ask func(*Stream) T, done func([]T)
 	left := new(atomic.Int64)
 	left.Store(int64(len(streams)))
 	for _, s := range shards {
-		visitStreams(s, streams, 0, func(i int) {
+		visitStreams(s, streams, 0, counts, func(i int) {
 			results[i] = ask(streams[i])
 			if left.Add(-1) == 0 {
 				s.config.Controller(func() { done(results) })
@@ -222,7 +222,7 @@ func GatherStreams[T any](streams []*Stream, ask func(*Stream) T, done func([]T)
 
 // visitStreams calls visit as a task of each stream of s, from the index from on. Each turn looks at all streams with a backlog, so
 // only TurnItems streams get their tasks at a time.
-func visitStreams(s *Shard, streams []*Stream, from int, visit func(i int)) {
+func visitStreams(s *Shard, streams []*Stream, from int, counts bool, visit func(i int)) {
 	s.Post(func() {
 		var piece []int
 		next := from
@@ -233,12 +233,19 @@ func visitStreams(s *Shard, streams []*Stream, from int, visit func(i int)) {
 		}
 		left := len(piece)
 		for _, i := range piece {
-			streams[i].submitFairly(task{do: func() {
-				visit(i)
-				left--
-				if left == 0 && next < len(streams) {
-					visitStreams(s, streams, next, visit)
+			st := streams[i]
+			st.submitFairly(task{do: func() {
+				var names []string
+				if counts && st.Leads() {
+					names = leader.Uncounted(st.leader)
 				}
+				afterCounts(st, names, func() {
+					visit(i)
+					left--
+					if left == 0 && next < len(streams) {
+						visitStreams(s, streams, next, counts, visit)
+					}
+				})
 			}})
 		}
 	})

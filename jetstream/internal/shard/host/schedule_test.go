@@ -228,7 +228,7 @@ func TestGatherAsksFewStreamsAtATime(t *testing.T) {
 		want = append(want, fmt.Sprint("S", i))
 		streams = append(streams, s.NewStream(want[i], oneSubject))
 	}
-	host.GatherStreams(streams, func(st *host.Stream) string { return st.Handle().Name }, func(names []string) { got = names })
+	host.GatherStreams(streams, false, func(st *host.Stream) string { return st.Handle().Name }, func(names []string) { got = names })
 	for s.Step() {
 		waiting := slices.DeleteFunc(slices.Clone(streams), func(st *host.Stream) bool { return st.Backlog() == 0 })
 		if len(waiting) > host.TurnItems {

@@ -207,6 +207,29 @@ func (st *Stream) serveCall(r *request) {
 	r.call.AnswerThrough(st.out)
 	switch {
 	case !r.call.Prepare(st.shard.config.Health):
+	case r.call.Kind.Counts && st.Leads():
+		afterCounts(st, leader.UncountedOnPage(st.leader, r.call), func() { answerCall(st, r) })
+	default:
+		answerCall(st, r)
+	}
+}
+
+// afterCounts calls f in a task of the stream, once the named consumers have counted their messages. Long counts are tasks of their own,
+// so later publishes and requests may overtake f. The caller is a task of the stream.
+func afterCounts(st *Stream, names []string, f func()) {
+	if st.Leads() {
+		names = leader.CountSome(st.leader, names)
+	}
+	if len(names) == 0 || !st.Leads() {
+		f()
+		return
+	}
+	st.request(task{do: func() { afterCounts(st, names, f) }})
+}
+
+func answerCall(st *Stream, r *request) {
+	r.call.AnswerThrough(st.out) // an election may have replaced the queue
+	switch {
 	case st.Leads():
 		st.answering = r.call
 		st.leader.Serve(r.call, r.handler)

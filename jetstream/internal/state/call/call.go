@@ -29,6 +29,7 @@ type Kind struct {
 	Reads    bool // the request has no effect, so a cluster may repeat it after a change of leader
 	Changes  bool // the request changes stored data, so it is refused when nothing can be stored
 	Get      bool // the answer has stored messages, so the limits for gets apply
+	Counts   bool // the answer describes a page of consumers, which may have to count their messages first
 	AnyLevel bool // Prepare does not check the API level that the request requires
 	Mute     bool // there is no answer if the stream or consumer does not exist
 	Quiet    bool // the request is counted and audited only if it fails
