@@ -130,30 +130,44 @@ accounts { SYS { users: [{user: sys, password: x}] }, A { users: [{user: a, pass
 		out := ""
 		for _, request := range []string{``, `{"account":"A","stream":"S"}`, `{"account":"A","stream":"S","consumer":"C"}`,
 			`{"account":"A","stream":"T"}`} {
-			answers := harness.Subscribe(t, sys, nats.NewInbox(), "")
-			if err := sys.PublishRequest("$SYS.REQ.SERVER.PING.HEALTHZ", answers.Subject, []byte(request)); err != nil {
-				t.Fatal(err)
-			}
-			var both []string
-			for range 2 {
-				m, err := answers.NextMsg(harness.Patience)
-				if err != nil {
-					t.Fatalf("%s: after %q: %v", request, both, err)
+			var answers string
+			harness.Poll(t, "nats-server has checked its listeners", func() bool {
+				answers = healthOfBoth(t, sys, request)
+				late := strings.Contains(answers, `after 1ms: "`) // it names no listener, because it has had no time to look
+				if late {
+					harness.RetryReference(t, answers)
 				}
-				var answer struct {
-					Server struct{ Name string }
-					Data   json.RawMessage
-				}
-				if err := json.Unmarshal(m.Data, &answer); err != nil {
-					t.Fatal(err)
-				}
-				both = append(both, answer.Server.Name+" "+string(answer.Data))
-			}
-			slices.Sort(both)
-			out += request + "\n" + strings.Join(both, "\n") + "\n"
+				return !late
+			})
+			out += request + "\n" + answers + "\n"
 		}
 		return out
 	})
+}
+
+// healthOfBoth returns the answers of two servers to a health request.
+func healthOfBoth(t *testing.T, sys *nats.Conn, request string) string {
+	answers := harness.Subscribe(t, sys, nats.NewInbox(), "")
+	if err := sys.PublishRequest("$SYS.REQ.SERVER.PING.HEALTHZ", answers.Subject, []byte(request)); err != nil {
+		t.Fatal(err)
+	}
+	var both []string
+	for range 2 {
+		m, err := answers.NextMsg(harness.Patience)
+		if err != nil {
+			t.Fatalf("%s: after %q: %v", request, both, err)
+		}
+		var answer struct {
+			Server struct{ Name string }
+			Data   json.RawMessage
+		}
+		if err := json.Unmarshal(m.Data, &answer); err != nil {
+			t.Fatal(err)
+		}
+		both = append(both, answer.Server.Name+" "+string(answer.Data))
+	}
+	slices.Sort(both)
+	return strings.Join(both, "\n")
 }
 
 // TestLinkToAnotherServerOfTheHub checks that copies go on soon after a new link, whichever server leads their streams.
