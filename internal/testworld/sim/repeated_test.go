@@ -63,7 +63,8 @@ func TestChangesOfStreamsOutliveTheMetaLeader(t *testing.T) {
 				for _, n := range seen {
 					total += n
 				}
-				c.require((total >= streams-1 && total <= streams+1) || kind == 2, "%s has caused %d advisories", step.verb, total)
+				const inFlight = 3 // a kill also loses the advisories that have not crossed their route yet
+				c.require((total >= streams-inFlight && total <= streams+1) || kind == 2, "%s has caused %d advisories", step.verb, total)
 			}
 		})
 	}
