@@ -81,6 +81,7 @@ func TestRescueOfAStreamWhoseReplicasAreAllDamaged(t *testing.T) {
 	c.equal("[4]", c.take("C", 1))
 	last := c.entry("b", "the last message")
 	c.expect(0, last)
+	c.current() // the exports below need all entries on the first server
 	cluster.Kill(cluster.All()...)
 	for _, i := range cluster.All() {
 		damageBlocksWith(c, i, "an early message", func(path string, _ []byte) error { return os.Remove(path) })
