@@ -81,8 +81,8 @@ const stuckTime = 5 * time.Second
 // Overwhelmed reports whether scarcity has had the effect of a fault, in one of three ways:
 //   - The process has stood still for pauseLeast.
 //   - A leader has given up changes whose commit slow followers have delayed by seconds.
-//   - The server has left its groups, and a single disk call has taken half of stuckTime. A new segment of the log needs several
-//     calls in a row, so such a disk cannot make progress in time.
+//   - The server has left its groups, and a single disk call has taken a fifth of stuckTime. A new segment of the log needs more
+//     than five calls in a row, so such a disk cannot make progress in time.
 func (n *Node) Overwhelmed() bool { return n.overwhelmed }
 
 // occupy charges the processor and the disk for a call. The caller waits for the disk if it may be suspended.
@@ -103,7 +103,7 @@ func (d *disk) occupy(c simfs.Call) {
 	n.logTraffic.add(c)
 	if wait := d.device.use(n.s.Now(), n.limits.Transfer(operations, bytes)); wait > 0 && n.s.MayBlock() {
 		n.s.Count("wait for a scarce disk")
-		if wait >= stuckTime/2 {
+		if wait >= stuckTime/5 {
 			n.mayBeStuckUntil = n.s.Now() + int64(wait+stuckTime/2)
 		}
 		n.s.Sleep(wait)
